@@ -77,3 +77,53 @@ func TestAKeywordThatNoValueMeetsIsRefusedButStillLoads(t *testing.T) {
 	const later = `{"$schema":"https://json-schema.org/draft/2020-12/schema","enum":`
 	wantReason(t, mustParse(t, jsonText(later+`[]}`)), mustParse(t, jsonText(later+`["a"]}`)), false, "type string")
 }
+
+func TestAWiderBranchOfOneOfMayNotOverlap(t *testing.T) {
+	// The value {"b":1} matches only this branch before each change, and the other one too after it.
+	const other = `,{"type":"object","required":["b"],"properties":{"b":{}},"additionalProperties":false}`
+
+	for _, c := range []struct{ before, after string }{
+		{
+			`{"type":"object","required":["a"],"properties":{"a":{"default":1}}}`,
+			`{"type":"object","properties":{"a":{"default":1}}}`,
+		},
+		{
+			`{"type":"object","properties":{"a":{}},"additionalProperties":false}`,
+			`{"type":"object","properties":{"a":{},"b":{}},"additionalProperties":false}`,
+		},
+	} {
+		before := mustParse(t, oneOfSource(c.before+other))
+		after := mustParse(t, oneOfSource(c.after+other))
+		wantError(t, before.Validate([]byte(`{"b":1}`), NewBudget()), "")
+
+		wantReason(t, after, before, false, matchesBoth)
+		wantReason(t, after, before, true, matchesBoth)
+	}
+}
+
+func TestAOneOfSaysNothingAboutAnotherUseOfItsBranch(t *testing.T) {
+	const definitions = `"definitions":{
+		"short":{"type":"string","maxLength":3},
+		"shortOrLong":{"anyOf":[{"$ref":"#/definitions/short"},{"type":"string","minLength":9}]},
+		"starts":{"type":"string","pattern":"^a"},
+		"read":{"anyOf":[{"oneOf":[{"$ref":"#/definitions/short"},{"$ref":"#/definitions/starts"}]},{"type":"string","minLength":9}]}}`
+	withProperties := func(a, b string) *Schema {
+		return mustParse(t, jsonText(`{`+definitions+`,"properties":{"a":`+a+`,"b":`+b+`}}`))
+	}
+	const read, shortOrLong = `{"$ref":"#/definitions/read"}`, `{"$ref":"#/definitions/shortOrLong"}`
+
+	// The writer's oneOf keeps "ab" out of the property a, but not out of b.
+	writer := withProperties(`{"oneOf":[`+shortOrLong+`,{"$ref":"#/definitions/starts"}]}`, shortOrLong)
+	wantReason(t, withProperties(read, read), writer, false, "no branch")
+}
+
+func TestAOneOfSaysNothingAboutTheValuesOfProperties(t *testing.T) {
+	const (
+		first  = `{"type":"object","allOf":[{"properties":{"p":{}}},{"properties":{"q":{"type":"object","required":["x"]}}}]}`
+		second = `{"type":"object","required":["x"]}`
+		ofQ    = `{"oneOf":[{"type":"object","required":["x"],"properties":{"q":false}},{"type":"object","required":["x"]}]}`
+	)
+	writer := mustParse(t, oneOfSource(first+","+second))
+	reader := mustParse(t, jsonText(`{"type":"object","properties":{"p":{},"q":`+ofQ+`}}`))
+	wantReason(t, reader, writer, true, matchesBoth)
+}

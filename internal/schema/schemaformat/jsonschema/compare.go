@@ -16,10 +16,11 @@ const maxCompareDepth = 10_000
 // ignores the optional properties that it lacks.
 func Compare(reader, writer *Schema, lenient bool) []string {
 	c := comparison{
-		lenient: lenient,
-		shapes:  map[*js.Schema]*shape{},
-		results: map[question]reasons{},
-		apart:   map[pairing]bool{},
+		lenient:  lenient,
+		shapes:   map[*js.Schema]*shape{},
+		results:  map[question]reasons{},
+		apart:    map[pairing]bool{},
+		reliedOn: map[term]bool{},
 	}
 	for _, r := range c.schemas(reader.root, writer.root) {
 		c.Addf("at %s, "+r.format, append([]any{withoutBase(r.at.Location)}, r.args...)...)
@@ -74,11 +75,15 @@ type question struct {
 	class  class
 	// atMostOne asks instead whether none of them matches two branches of the reader's oneOf.
 	atMostOne bool
+	// exact is that of the comparison, at the time of the question.
+	exact bool
 }
 
 type comparison struct {
 	core.Comparison
 	lenient bool
+	// exact says that a default does not stand in for a required property. It excludes lenient.
+	exact   bool
 	shapes  map[*js.Schema]*shape
 	results map[question]reasons
 	passed  []question // in order, since each may rely on a question that is still open
@@ -87,6 +92,8 @@ type comparison struct {
 	apart map[pairing]bool
 	// enclosing are the writer's unions, one of whose branches is being compared for the same value.
 	enclosing []term
+	// reliedOn has those of them without which a question would not have passed.
+	reliedOn map[term]bool
 }
 
 func (c *comparison) shape(s *js.Schema) *shape {
@@ -164,6 +171,7 @@ func (c *comparison) class(r, w *js.Schema, cl class) (out reasons) {
 // ask remembers results. A question that recurs while it is open passes; if it then fails, ask
 // forgets the questions that passed in the meantime.
 func (c *comparison) ask(q question) reasons {
+	q.exact = c.exact
 	if c.depth == maxCompareDepth {
 		c.Step(core.MaxSteps)
 	}
@@ -176,12 +184,18 @@ func (c *comparison) ask(q question) reasons {
 	out := c.answer(q)
 	c.depth--
 	if len(out) > 0 {
-		for _, dependent := range c.passed[start:] {
-			delete(c.results, dependent)
-		}
-		c.results[q], c.passed = out, c.passed[:start]
+		c.forgetPassed(start)
+		c.results[q] = out
 	}
 	return out
+}
+
+// forgetPassed forgets the questions that have passed, from an index of c.passed on.
+func (c *comparison) forgetPassed(start int) {
+	for _, q := range c.passed[start:] {
+		delete(c.results, q)
+	}
+	c.passed = c.passed[:start]
 }
 
 // answer looks for one term of the writer that implies the reader's term.
@@ -266,10 +280,17 @@ func (c *comparison) everyBranch(q question, w term) (out reasons) {
 	c.enclosing = append(c.enclosing, w)
 	defer func() { c.enclosing = c.enclosing[:len(c.enclosing)-1] }()
 
+	start := len(c.passed)
 	for _, branch := range w.branches() {
 		if c.Step(1) && !c.shape(branch).excludes[q.class] {
 			out.add(c.ask(question{reader: q.reader, writer: branch, class: q.class}))
 		}
+	}
+
+	// A "$ref" elsewhere may lead to the same subschemas without this union around them.
+	if c.reliedOn[w] {
+		c.forgetPassed(start)
+		delete(c.reliedOn, w)
 	}
 	return out
 }

@@ -14,7 +14,7 @@ func (c *comparison) objects(r, w *js.Schema) (out reasons) {
 		return nil
 	}
 	for _, name := range c.missing(r.Required, w.Required) {
-		if !hasDefault(r.Properties[name]) {
+		if c.exact || !hasDefault(r.Properties[name]) {
 			out.add(because(r, "property %.200q is required in the reader's schema but not in the "+
 				"writer's schema; give it a default, or require it in both or in neither", name))
 		}
@@ -221,6 +221,9 @@ func (c *comparison) shareProperty(a, b *js.Schema) bool {
 // declaredElsewhere compares the properties that a lenient comparison with one of the writer's terms
 // has taken for new, although another term declares them.
 func (c *comparison) declaredElsewhere(q question, compared term) (out reasons) {
+	// The enclosing unions say nothing of the values of properties.
+	defer c.leaveUnions()()
+
 	for _, t := range c.shape(q.writer).terms {
 		if !c.lenient || q.class != classObject || !c.Step(1+len(t.schema.Properties)) {
 			break

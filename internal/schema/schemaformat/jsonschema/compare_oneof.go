@@ -48,22 +48,39 @@ func (c *comparison) branchesFor(union term, cl class) []*js.Schema {
 // inheritedBranches says which of the reader's branches each lie within another branch of one oneOf of the
 // writer. No value of the writer matches two of those.
 func (c *comparison) inheritedBranches(branches []*js.Schema, w *js.Schema, cl class) []bool {
-	unions := slices.Concat(c.shape(w).terms, c.enclosing)
+	own := c.shape(w).terms
+	unions := slices.Concat(own, c.enclosing)
 
 	// From here on the reader's branches stand in the writer's place.
 	defer c.leaveUnions()()
+	defer c.beExact()()
 
 	best := make([]bool, len(branches))
+	var source term
 	most := 0
 	for _, union := range unions {
 		if union.union != "oneOf" {
 			continue
 		}
-		if inherited, count := c.matchBranches(branches, c.branchesFor(union, cl), cl); count > most {
-			best, most = inherited, count
+
+		inherited, count := c.matchBranches(branches, c.branchesFor(union, cl), cl)
+		if count > most {
+			best, source, most = inherited, union, count
 		}
 	}
+
+	if most > 0 && !slices.Contains(own, source) {
+		c.reliedOn[source] = true
+	}
 	return best
+}
+
+// beExact compares just as a validator would until restore is called. A branch that only a default or
+// leniency keeps within another matches more values than that.
+func (c *comparison) beExact() (restore func()) {
+	lenient, exact := c.lenient, c.exact
+	c.lenient, c.exact = false, true
+	return func() { c.lenient, c.exact = lenient, exact }
 }
 
 // matchBranches gives each of the reader's branches the first of the writer's that holds it and is not
