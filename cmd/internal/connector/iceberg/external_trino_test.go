@@ -42,9 +42,8 @@ func (s *scenario) followRecipe() {
 		s.t.Fatalf("%s has no file for Trino with %s", page, manualsURI)
 	}
 
-	// The tests' Trino is older than 481, so it gets the names that the manual gives for those.
 	uri := s.serveCatalog()
-	file := strings.NewReplacer(manualsURI, uri, "\nfs.", "\nfs.native-").Replace(blocks[index].Text)
+	file := strings.ReplaceAll(blocks[index].Text, manualsURI, uri)
 	s.table.Catalog = &testlake.Catalog{URI: uri, Table: topic, TrinoFile: file}
 }
 
