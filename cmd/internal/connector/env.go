@@ -65,6 +65,11 @@ type Env struct {
 	notes       map[string]string // by subject
 	advice      []string
 	details     []Detail
+
+	// hasWorked says that the connector has once been running or taking a snapshot.
+	hasWorked bool
+	// errorIsOfStart says that lastError is only what the connector has waited for before that.
+	errorIsOfStart bool
 }
 
 // NewEnv returns the environment of a connector that is starting.
@@ -142,6 +147,7 @@ func (e *Env) NoteError(err error) {
 	defer e.mu.Unlock()
 	e.lastError = text
 	e.lastErrorAt = time.Now()
+	e.errorIsOfStart = false
 }
 
 // SetLag sets the age of the oldest work that waits. It is negative if that is not known.
@@ -351,6 +357,16 @@ func (e *Env) fail(cause error) {
 	}
 }
 
+// retry ends an attempt that has met a transient problem.
+func (e *Env) retry(cause error) {
+	e.endAttempt()
+	e.Retrying(cause)
+
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.errorIsOfStart = !e.hasWorked
+}
+
 // stop ends the last attempt.
 func (e *Env) stop() {
 	e.clearGauges()
@@ -400,6 +416,14 @@ func (e *Env) enter(state connectorstatus.State) (isChange bool) {
 	}
 	e.state = state
 	e.enteredAt = time.Now()
+
+	isWorking := state == connectorstatus.Running || state == connectorstatus.Snapshotting
+	e.hasWorked = e.hasWorked || isWorking
+	if isWorking && e.errorIsOfStart {
+		// Connectors that start together wait for each other's topics, and that is no fault.
+		e.lastError = ""
+	}
+
 	e.changed()
 	return true
 }

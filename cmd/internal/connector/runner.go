@@ -144,8 +144,7 @@ func (r *Runner) keepRunning(ctx context.Context, t *task) {
 		}
 
 		if isTransient(err) {
-			t.endAttempt()
-			t.Retrying(err)
+			t.retry(err)
 			if !timeutil.Sleep(ctx, shortPause) {
 				return
 			}

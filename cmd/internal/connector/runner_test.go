@@ -67,6 +67,45 @@ func TestAFailedConnectorTriesAgainWhileOthersGoOn(t *testing.T) {
 	}
 }
 
+func TestAWaitAtTheStartLeavesNoLastError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		missing := Transient(errors.New("the topic does not exist"))
+		outage := make(chan struct{})
+
+		var attempts int
+		waiting := fake{run: func(ctx context.Context, env *Env) error {
+			attempts++
+			switch attempts {
+			case 1:
+				return missing
+			case 2:
+				env.Running()
+				<-outage
+				return missing
+			}
+			return work(ctx, env)
+		}}
+		topic := &fakeTopic{}
+		topic.start(t, waiting.named("lake"))
+
+		time.Sleep(shortPause / 2)
+		if got := topic.expect(t, "lake", connectorstatus.Retrying); got.LastError != missing.Error() {
+			t.Errorf("while it waits, the last error is %q", got.LastError)
+		}
+
+		time.Sleep(shortPause)
+		if got := topic.expect(t, "lake", running); got.LastError != "" {
+			t.Errorf("once it has started, the last error is %q", got.LastError)
+		}
+
+		close(outage)
+		time.Sleep(2 * shortPause)
+		if got := topic.expect(t, "lake", running); got.LastError != missing.Error() {
+			t.Errorf("after a later outage, the last error is %q", got.LastError)
+		}
+	})
+}
+
 func TestAConnectorSoonGoesOnWithARenewedLogin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var wasRejected bool

@@ -144,10 +144,9 @@ func (c *iceberg) write(ctx context.Context, env *connector.Env) error {
 		return err
 	}
 
-	if !c.hasFailed {
-		env.Running()
-	}
-	return newWriter(env, found, c.commitInterval).run(ctx, cluster)
+	w := newWriter(env, found, c.commitInterval)
+	w.isKnownToWork = !c.hasFailed
+	return w.run(ctx, cluster)
 }
 
 // classify marks the errors that pass by waiting.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/cmd/internal/connector/captured"
 	"github.com/millrace/millrace/internal/ops/connectorstatus"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 )
@@ -247,4 +248,17 @@ func TestTheGroupHasTheTablesPosition(t *testing.T) {
 		committed, _ := r.client.Admin().Committed(t.Context(), r.env.Group)
 		return committed[topic][0] == 2
 	})
+}
+
+func TestATableIsNotRunningBeforeItKnowsTheCapturedColumns(t *testing.T) {
+	r := newRig(t, 1)
+	r.declare("format: json")
+	r.connector.Follow(map[string]captured.Ref{topic: {Connector: "shop", Table: "public.items"}})
+
+	r.start()
+	r.awaitFailure("the columns of public.items are not known yet")
+
+	if state := r.env.Report().State; state != connectorstatus.Starting {
+		t.Errorf("the connector is %s", state)
+	}
 }

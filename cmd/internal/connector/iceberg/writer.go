@@ -37,8 +37,8 @@ type writer struct {
 	completeAt atomic.Pointer[time.Time]
 	// completeWithBatch is the same for the table and the batch together.
 	completeWithBatch time.Time
-	// isKnownToWork says that it has committed, or has had nothing to commit. Until then, what has ended an
-	// earlier attempt may still last.
+	// isKnownToWork says that no attempt has failed, or that this one has committed or has had nothing to
+	// commit. Until then, what has ended an earlier attempt may still last.
 	isKnownToWork bool
 }
 
@@ -74,6 +74,10 @@ func (w *writer) run(ctx context.Context, cluster *client.Client) error {
 		if err := w.follower.Resume(working, w.position, w.converter); err != nil {
 			return cmp.Or(context.Cause(working), err)
 		}
+	}
+
+	if w.isKnownToWork {
+		w.env.Running()
 	}
 
 	err := w.handleAll(working, updates)

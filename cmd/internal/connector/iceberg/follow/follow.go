@@ -9,10 +9,12 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
@@ -115,6 +117,10 @@ func (f *Follower) Resume(ctx context.Context, from table.Position, converter *r
 // topic may already show.
 func (f *Follower) readToEnd(ctx context.Context) error {
 	ends, err := f.endsOf(ctx, f.positionTopic())
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
+		// The capturing connector has not created the topic yet.
+		return f.waiting()
+	}
 	if err != nil {
 		return err
 	}

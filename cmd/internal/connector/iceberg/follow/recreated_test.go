@@ -52,3 +52,13 @@ func TestRecordsOfANewCaptureAreNotReadWithTheOldColumns(t *testing.T) {
 		t.Errorf("with a new position topic: %v", err)
 	}
 }
+
+func TestAMissingPositionTopicIsNamedInWords(t *testing.T) {
+	cluster := millracetest.Start(t).Client()
+	f := New(Options{Captured: captured.Ref{Connector: "shop", Table: "public.items"}, Cluster: cluster})
+
+	err := f.readToEnd(t.Context())
+	if err == nil || err.Error() != f.waiting().Error() {
+		t.Errorf("got %v, want %v", err, f.waiting())
+	}
+}
