@@ -26,7 +26,8 @@ func (p *page) planDrain(id int32) (*plan, error) {
 	outcome := status.Outcome(id, dryRun)
 	n := notice{Tone: neutral, Title: sentence(outcome.State), Text: "It keeps its replicas."}
 	if !status.SafeToStop {
-		n.Tone, n.Text = warn, sentences(outcome.Advice)
+		n.Tone = warn
+		n.Text = sentences(outcome.Advice)
 	}
 
 	planned := &plan{preview: append([]any{n}, partitionsThatNeedIt(status)...), command: command("cluster", "drain", id)}
