@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/millrace/millrace/internal/deadletter"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
@@ -52,7 +52,7 @@ func TestConsoleListsLettersWithErrorAndState(t *testing.T) {
 		admin := openHandlerLetters(t, cluster)
 		setProgress := func(passes string) {
 			offsets := kadm.OffsetsList{{Topic: "dead", Metadata: "redriven:" + passes}}.Offsets()
-			apitest.Must(t, admin.CommitAllOffsets(t.Context(), deadletter.Group("dead"), offsets))
+			apitest.Must(t, admin.CommitAllOffsets(t.Context(), rules.RedriveGroup("dead"), offsets))
 		}
 		c.addLetter("service", 0, "ann")
 		c.addLetter("other", 1, "bob")

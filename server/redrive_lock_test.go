@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/deadletter"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/admin"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
@@ -67,7 +68,7 @@ func TestRedriveLockHasOneHolder(t *testing.T) {
 			trying.Go(func() { try(client) })
 		}
 		trying.Wait()
-		other, group := admin.KgoTransport(cluster.client()), deadletter.Group("t")
+		other, group := admin.KgoTransport(cluster.client()), rules.RedriveGroup("t")
 		coordinator := kadm.NewClient(cluster.client()).FindGroupCoordinators(t.Context(), group)[group]
 		apitest.Must(t, coordinator.Err)
 		for _, b := range cluster.brokers {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace/millrace/internal/deadletter"
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/admin"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/auth/acl"
@@ -284,7 +285,7 @@ func TestConsoleRedrivesEachLetterOnce(t *testing.T) {
 		receipts = append(receipts, c.receive(1, 1)...)
 		c.wantValues("partition=2&from=3", "") // no other group gets them
 		c.want("GET", redrive, "", 200, "Nothing to send")
-		stored, err := admin.FetchOffsets(t.Context(), deadletter.Group("dlq.t"))
+		stored, err := admin.FetchOffsets(t.Context(), rules.RedriveGroup("dlq.t"))
 		if o := stored["dlq.t"][0]; err != nil || o.At != 2 || o.Metadata != `redriven:[{"group":"q","until":4}]` {
 			t.Errorf("the progress is %+v (%v), and must leave the other group's letter", o, err)
 		}
@@ -297,7 +298,7 @@ func TestConsoleRedrivesEachLetterOnce(t *testing.T) {
 		c.awaitPage(redrive+"&missing=copy", "has no copy")
 		c.want("POST", redrive+"&missing=copy", `step=apply&pinned={"0":99}`, 409, "Nothing was sent")
 		c.wantValues("partition=2&from=3", "")
-		apitest.Must(t, admin.CommitAllOffsets(t.Context(), deadletter.Group("dlq.t"), kadm.OffsetsList{{Topic: "dlq.t", Metadata: `redriven:[{"filter":"key matches 'v'","until":4}]`}}.Offsets()))
+		apitest.Must(t, admin.CommitAllOffsets(t.Context(), rules.RedriveGroup("dlq.t"), kadm.OffsetsList{{Topic: "dlq.t", Metadata: `redriven:[{"filter":"key matches 'v'","until":4}]`}}.Offsets()))
 		c.want("GET", redrive, "", 409, "group redrive q")
 
 		preview, _ := c.want("POST", "/ui/reset-group?id=q", "to=start", 200, "Reads 2 again")

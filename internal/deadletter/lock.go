@@ -56,7 +56,7 @@ type Lock struct {
 // each wait for the coordinator.
 func Acquire(ctx context.Context, brokers Brokers, topic string, timeout time.Duration) (*Lock, error) {
 	held, stop := context.WithCancel(context.WithoutCancel(ctx))
-	l := &Lock{coordinator: &coordinator{brokers: brokers, group: Group(topic)}, topic: topic, timeout: timeout, name: "redrive-" + rand.Text(), stop: stop}
+	l := &Lock{coordinator: &coordinator{brokers: brokers, group: rules.RedriveGroup(topic)}, topic: topic, timeout: timeout, name: "redrive-" + rand.Text(), stop: stop}
 	err := l.coordinator.retry(ctx, timeout+joinTime, func(ctx context.Context) error {
 		err := l.join(ctx)
 		if err == nil {
@@ -83,7 +83,7 @@ func Acquire(ctx context.Context, brokers Brokers, topic string, timeout time.Du
 func (l *Lock) join(ctx context.Context) error {
 	subscription := kmsg.ConsumerMemberMetadata{Topics: []string{l.topic}}
 	for _, session := range sessionTimeouts {
-		request := kmsg.JoinGroupRequest{Group: Group(l.topic), InstanceID: &l.name, ProtocolType: "consumer",
+		request := kmsg.JoinGroupRequest{Group: l.coordinator.group, InstanceID: &l.name, ProtocolType: "consumer",
 			SessionTimeoutMillis: int32(session.Milliseconds()), RebalanceTimeoutMillis: int32(joinTime.Milliseconds()),
 			Protocols: []kmsg.JoinGroupRequestProtocol{{Name: l.name, Metadata: subscription.AppendTo(nil)}}}
 		response, err := request.RequestWith(ctx, l.coordinator)
@@ -100,7 +100,7 @@ func (l *Lock) join(ctx context.Context) error {
 
 // sync has the member stored, so that the lock outlasts a change of coordinator.
 func (l *Lock) sync(ctx context.Context) error {
-	request := kmsg.SyncGroupRequest{Group: Group(l.topic), InstanceID: &l.name, MemberID: l.member, Generation: l.generation,
+	request := kmsg.SyncGroupRequest{Group: l.coordinator.group, InstanceID: &l.name, MemberID: l.member, Generation: l.generation,
 		ProtocolType: new("consumer"), Protocol: &l.name,
 		GroupAssignment: []kmsg.SyncGroupRequestGroupAssignment{{MemberID: l.member, MemberAssignment: new(kmsg.ConsumerMemberAssignment).AppendTo(nil)}}}
 	response, err := request.RequestWith(ctx, l.coordinator)
@@ -111,7 +111,7 @@ func (l *Lock) sync(ctx context.Context) error {
 }
 
 func (l *Lock) heartbeat(ctx context.Context) error {
-	request := kmsg.HeartbeatRequest{Group: Group(l.topic), InstanceID: &l.name, MemberID: l.member, Generation: l.generation}
+	request := kmsg.HeartbeatRequest{Group: l.coordinator.group, InstanceID: &l.name, MemberID: l.member, Generation: l.generation}
 	response, err := request.RequestWith(ctx, l.coordinator)
 	if err != nil {
 		return err
@@ -179,7 +179,7 @@ func (l *Lock) Release() {
 	l.stop()
 	l.heartbeats.Wait()
 	_ = l.coordinator.retry(context.Background(), leaveTime, func(ctx context.Context) error {
-		request := kmsg.LeaveGroupRequest{Group: Group(l.topic), Members: []kmsg.LeaveGroupRequestMember{{InstanceID: &l.name}}}
+		request := kmsg.LeaveGroupRequest{Group: l.coordinator.group, Members: []kmsg.LeaveGroupRequestMember{{InstanceID: &l.name}}}
 		response, err := request.RequestWith(ctx, l.coordinator)
 		if err != nil {
 			return err
@@ -193,11 +193,11 @@ func (l *Lock) explain(action string, err error) error {
 	case err == nil:
 		return nil
 	case hasCode(err, kerr.InconsistentGroupProtocol, kerr.GroupMaxSizeReached):
-		return fmt.Errorf("group %q is in use: %w", Group(l.topic), ErrLocked)
+		return fmt.Errorf("group %q is in use: %w", l.coordinator.group, ErrLocked)
 	case fenced(err):
 		err = ErrLockLost
 	}
-	return fmt.Errorf("%s group %q: %w", action, Group(l.topic), err)
+	return fmt.Errorf("%s group %q: %w", action, l.coordinator.group, err)
 }
 
 func fenced(err error) bool {

@@ -63,7 +63,7 @@ func Load(topic string, stored map[int32]Offset, fetch func(group string) (map[i
 	for number, o := range stored {
 		progress, err := ParseProgress(o.At, o.Metadata)
 		if err != nil || progress.Pages > maxPages {
-			return nil, BadProgress(Group(topic), number)
+			return nil, BadProgress(rules.RedriveGroup(topic), number)
 		}
 		all[number] = progress
 		pages = max(pages, progress.Pages)
@@ -113,7 +113,7 @@ type Span struct {
 // progress before the end, so that no other run can have taken it beyond that.
 func NewSpan(topic string, partition int32, stored Progress, start, end int64) (Span, error) {
 	if stored.Offset > end {
-		return Span{}, BadProgress(Group(topic), partition)
+		return Span{}, BadProgress(rules.RedriveGroup(topic), partition)
 	}
 
 	// Letters that were trimmed are not left to send.

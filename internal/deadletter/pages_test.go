@@ -32,7 +32,7 @@ func (s *limitedStore) put(group string, o Offset) error {
 }
 
 func (s *limitedStore) Commit(_ context.Context, offsets map[int32]Offset) error {
-	return s.put(Group("dead"), offsets[0])
+	return s.put(rules.RedriveGroup("dead"), offsets[0])
 }
 
 func (s *limitedStore) CommitPage(_ context.Context, page int, offsets map[int32]Offset) error {
@@ -45,7 +45,7 @@ func (s *limitedStore) CommitPage(_ context.Context, page int, offsets map[int32
 func (s *limitedStore) load(t *testing.T) Progress {
 	t.Helper()
 	fetch := func(group string) (map[int32]Offset, error) { return map[int32]Offset{0: s.groups[group]}, nil }
-	all, err := Load("dead", map[int32]Offset{0: s.groups[Group("dead")]}, fetch)
+	all, err := Load("dead", map[int32]Offset{0: s.groups[rules.RedriveGroup("dead")]}, fetch)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +59,7 @@ func (s *limitedStore) redrive(t *testing.T, selection Selection, end, left int6
 		return err
 	}
 	next := span.Progress.After(selection, end, left)
-	return s.put(Group("dead"), Offset{At: next.Offset, Metadata: next.Metadata()})
+	return s.put(rules.RedriveGroup("dead"), Offset{At: next.Offset, Metadata: next.Metadata()})
 }
 
 func TestProgressHoldsAnyNumberOfGroups(t *testing.T) {
@@ -92,7 +92,7 @@ func TestProgressHoldsAnyNumberOfGroups(t *testing.T) {
 
 		const end = 1 << 30
 		err := store.redrive(t, Selection{}, end, end)
-		if got := store.groups[Group("dead")]; err != nil || got != (Offset{At: end}) {
+		if got := store.groups[rules.RedriveGroup("dead")]; err != nil || got != (Offset{At: end}) {
 			t.Errorf("limit %d: a run without a selection leaves %+v (%v)", limit, got, err)
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/clitest"
 	"github.com/millrace/millrace/cmd/internal/redrive"
 	"github.com/millrace/millrace/internal/deadletter"
+	"github.com/millrace/millrace/internal/rules"
 )
 
 // newDeadLetters creates a topic of two partitions, and its dead-letter topic NAME.dlq of one.
@@ -28,7 +29,7 @@ func newDeadLetters(t *testing.T, name string, flags ...string) (dlq string) {
 	newTopic(t, name, append(flags, "-p", "2")...)
 	newTopic(t, name+".dlq", "-p", "1")
 	t.Cleanup(func() { // it is there only if something was sent
-		Main([]string{"group", "delete", deadletter.Group(name + ".dlq"), "-y", "-b", brokerAddress}, backgroundEnvironment())
+		Main([]string{"group", "delete", rules.RedriveGroup(name + ".dlq"), "-y", "-b", brokerAddress}, backgroundEnvironment())
 	})
 	return name + ".dlq"
 }
@@ -269,12 +270,12 @@ func TestRedriveExcludesOthersUntilItIsRemoved(t *testing.T) {
 	var c *client.Client
 	meanwhile := func() { // the first has read the progress, and written nothing yet
 		run(t, "", "topic", "redrive", dlq, "-y").expect(t, app.ExitError, "under way", "wait for it")
-		groups, err := c.Admin().Kadm().DescribeGroups(t.Context(), deadletter.Group(dlq))
+		groups, err := c.Admin().Kadm().DescribeGroups(t.Context(), rules.RedriveGroup(dlq))
 		if err != nil {
 			t.Fatal(err)
 		}
-		instance := *groups[deadletter.Group(dlq)].Members[0].InstanceID
-		if _, err := c.Admin().Kadm().LeaveGroup(t.Context(), kadm.LeaveGroup(deadletter.Group(dlq)).InstanceIDs(instance)); err != nil {
+		instance := *groups[rules.RedriveGroup(dlq)].Members[0].InstanceID
+		if _, err := c.Admin().Kadm().LeaveGroup(t.Context(), kadm.LeaveGroup(rules.RedriveGroup(dlq)).InstanceIDs(instance)); err != nil {
 			t.Fatal(err)
 		}
 		must(t, "", "topic", "redrive", dlq, "-y")

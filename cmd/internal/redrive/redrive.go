@@ -141,7 +141,7 @@ func (j *Job) Resumes() bool {
 
 // loadProgress sets stored, and returns the progress on which the job builds.
 func (j *Job) loadProgress(ctx context.Context) (_ map[int32]deadletter.Progress, err error) {
-	j.stored, err = j.fetch(ctx, deadletter.Group(j.Topic))
+	j.stored, err = j.fetch(ctx, rules.RedriveGroup(j.Topic))
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/deadletter"
+	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/server/admin"
 )
 
@@ -96,7 +97,7 @@ func (j *Job) endResend(ctx context.Context) error {
 
 // begin checks that the plan is up to date, and that the progress can be stored.
 func (j *Job) begin(ctx context.Context) error {
-	stored, err := j.fetch(ctx, deadletter.Group(j.Topic))
+	stored, err := j.fetch(ctx, rules.RedriveGroup(j.Topic))
 	if err != nil {
 		return err
 	}
@@ -232,7 +233,7 @@ func (j *Job) typed(err error) error {
 		return err
 	}
 
-	group := deadletter.Group(j.Topic)
+	group := rules.RedriveGroup(j.Topic)
 	if page, ok := errors.AsType[*deadletter.PageError](err); ok {
 		group = page.Group
 	}

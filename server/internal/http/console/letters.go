@@ -40,7 +40,7 @@ func (p *page) statesOf(spans map[int32]deadletter.Span) *letterStates {
 
 // readStates looks up the progress of a topic's redrives. Without it, every state is undetermined.
 func (p *page) readStates(topic *gateway.Topic) *letterStates {
-	if needed := onGroup(acl.Describe, deadletter.Group(topic.Name())); !p.may(needed) {
+	if needed := onGroup(acl.Describe, rules.RedriveGroup(topic.Name())); !p.may(needed) {
 		return &letterStates{doubt: errors.New("that needs " + needed.String())}
 	}
 
@@ -242,7 +242,7 @@ func letterHref(name string, letter *kgo.Record) string {
 
 // letterButtons returns the ways to send one letter to its group.
 func (p *page) letterButtons(letter *kgo.Record) []link {
-	needed := onGroup(acl.Read, deadletter.Group(letter.Topic))
+	needed := onGroup(acl.Read, rules.RedriveGroup(letter.Topic))
 
 	all := []link{p.button("Send again", letterHref("send-again", letter), "", needed)}
 	if own, _ := splitLetter(letter); letterValues(own) != nil && p.may(needed) {

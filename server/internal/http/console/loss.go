@@ -83,7 +83,7 @@ func (p *page) addLetterCounts(loss *rules.Loss, g *group, deadline time.Time) {
 
 	var counts []rules.LetterCount
 	for _, name := range failed.LetterTopics {
-		if !p.may(onTopic(acl.Describe, name)) || !p.may(onGroup(acl.Describe, deadletter.Group(name))) {
+		if !p.may(onTopic(acl.Describe, name)) || !p.may(onGroup(acl.Describe, rules.RedriveGroup(name))) {
 			return
 		}
 		count, err := p.countLetters(name, g.ID, deadline)

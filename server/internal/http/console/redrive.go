@@ -105,7 +105,7 @@ func (p *page) addLetterButtons(failed rules.FailedGroup) {
 
 func (p *page) redriveButton(text, class string, failed rules.FailedGroup, topic string) link {
 	href := to("redrive", "id", failed.Name, "topic", unlessOnly(failed, topic))
-	return p.button(text, href, class, onGroup(acl.Read, deadletter.Group(topic)))
+	return p.button(text, href, class, onGroup(acl.Read, rules.RedriveGroup(topic)))
 }
 
 // unlessOnly returns the name of a dead-letter topic, or "" if it is the group's only one and need not be named.
@@ -152,7 +152,7 @@ func (p *page) openLetterTopic(failed rules.FailedGroup) (*gateway.Topic, error)
 
 // newRedrive returns a redrive that has read nothing yet, if the caller may store its progress.
 func (p *page) newRedrive(failed rules.FailedGroup, topic *gateway.Topic) (*redrive, error) {
-	if err := p.require(onGroup(acl.Read, deadletter.Group(topic.Name()))); err != nil {
+	if err := p.require(onGroup(acl.Read, rules.RedriveGroup(topic.Name()))); err != nil {
 		return nil, err
 	}
 

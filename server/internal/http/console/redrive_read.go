@@ -39,10 +39,10 @@ func (p *page) letterSpans(topic *gateway.Topic) (map[int32]deadletter.Span, err
 		}
 		return offsets, err
 	}
-	notProgress := web.Errorf(http.StatusConflict, "the offsets of group %q are not the progress of a redrive", deadletter.Group(name)).
+	notProgress := web.Errorf(http.StatusConflict, "the offsets of group %q are not the progress of a redrive", rules.RedriveGroup(name)).
 		WithHint("delete that group to send all letters again")
 
-	stored, err := fetch(deadletter.Group(name))
+	stored, err := fetch(rules.RedriveGroup(name))
 	if err != nil {
 		return nil, err
 	}

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace/millrace/internal/deadletter"
 	"github.com/millrace/millrace/internal/ops/keyed"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
@@ -50,7 +49,7 @@ func (p *page) unreadLetters(topic string, all []*group) (unread []rules.Unread)
 		}
 
 		count := rules.LetterCount{Topic: topic, Letters: -1}
-		if p.may(onGroup(acl.Describe, deadletter.Group(topic))) {
+		if p.may(onGroup(acl.Describe, rules.RedriveGroup(topic))) {
 			counted, err := counting.countLetters(topic, g.ID, deadline)
 			if err == nil {
 				count = counted

@@ -62,7 +62,7 @@ func findingsOf(group string, loss rules.Loss) (found []doctor.Finding) {
 // countLetters counts the letters of a group that wait for a redrive.
 func countLetters(ctx context.Context, a *app.App, c *client.Client, g rules.FailedGroup) (counts []rules.LetterCount, known bool) {
 	for _, topic := range g.LetterTopics {
-		if IsHiddenTopic(ctx, c, topic) || isHiddenGroup(ctx, c, deadletter.Group(topic)) {
+		if IsHiddenTopic(ctx, c, topic) || isHiddenGroup(ctx, c, rules.RedriveGroup(topic)) {
 			return nil, false
 		}
 
