@@ -9,12 +9,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
-
-	"github.com/millrace/millrace/internal/rules"
 )
-
-// Group is the group that keeps the progress of a dead-letter topic.
-func Group(topic string) string { return rules.RedriveGroup(topic) }
 
 // Selection says which dead letters a run sends. Its zero value takes all.
 type Selection struct {

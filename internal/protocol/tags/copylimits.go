@@ -96,9 +96,11 @@ func (all CopyLimits) RaiseTo(rate int64) Remedy {
 		}
 	}
 
-	purpose, word := "raise the throttle", strconv.FormatInt(rate, 10)
+	purpose := "raise the throttle"
+	word := strconv.FormatInt(rate, 10)
 	if rate == rules.NoThrottle {
-		purpose, word = "remove the throttle", "none"
+		purpose = "remove the throttle"
+		word = "none"
 	}
 	if !ofMoves {
 		return Run(purpose, commands...)

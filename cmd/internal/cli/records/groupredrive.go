@@ -131,7 +131,7 @@ func (o *groupRedriveOptions) lacksWorkers(ctx context.Context, c *client.Client
 
 func (o *groupRedriveOptions) output(plan *redrive.Plan, sent int64) GroupRedriveOutput {
 	return GroupRedriveOutput{Group: o.group, Missing: plan.Missing.Total(), RedriveOutput: RedriveOutput{
-		DryRun: o.dryRun, Topic: o.Topic, ProgressGroup: deadletter.Group(o.Topic),
+		DryRun: o.dryRun, Topic: o.Topic, ProgressGroup: rules.RedriveGroup(o.Topic),
 		Selected: plan.Records, NotSelected: plan.NotSelected, Redriven: sent, Summary: app.OrEmpty(plan.Rows),
 	}}
 }

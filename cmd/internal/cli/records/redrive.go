@@ -179,7 +179,7 @@ func (o *topicRedriveOptions) run(ctx context.Context) error {
 	o.selection.notePlan(o.app, plan)
 
 	out := RedriveOutput{
-		DryRun: o.dryRun, Topic: o.Topic, ProgressGroup: deadletter.Group(o.Topic),
+		DryRun: o.dryRun, Topic: o.Topic, ProgressGroup: rules.RedriveGroup(o.Topic),
 		Selected: plan.Records, NotSelected: plan.NotSelected, Summary: app.OrEmpty(plan.Rows),
 	}
 	switch {
