@@ -102,7 +102,7 @@ func (g *Group) Join(c ClassicMember, fresh bool, respond func(JoinResult)) {
 	case !ok:
 		failure = apierror.New(kerr.InconsistentGroupProtocol, "")
 	case m != nil && m.id == c.ID && m.classic == nil:
-		failure = g.unknownMember(c.ID)
+		failure = unknownMember(g.id, c.ID)
 	case g.shard.QueueFull():
 		failure = errQueueFull
 	}

@@ -132,6 +132,12 @@ func checkEpoch(r *kmsg.ConsumerGroupHeartbeatRequest) string {
 // Joins reports whether the sender asks to join the group.
 func (h *Heartbeat) Joins() bool { return h.epoch == joinEpoch }
 
+// Continues reports whether the heartbeat is of a member that has joined, and does not leave.
+func (h *Heartbeat) Continues() bool { return h.epoch > joinEpoch }
+
+// UnknownIn returns the error that makes the sender join a group again.
+func (h *Heartbeat) UnknownIn(group string) *apierror.Error { return unknownMember(group, h.member) }
+
 // full reports whether the heartbeat has every field that it could leave out. A client sends such a
 // one after an error, when it may have missed a response.
 func (h *Heartbeat) full() bool {

@@ -170,7 +170,7 @@ var noSubscription = *newSubscription(nil, pattern{})
 // remove removes a member, whose partitions are free from then on. The caller must call settle.
 func (g *Group) remove(m *member, reason string) {
 	g.shard.Logger().Info("member left", "group", g.id, "member", m.id, "reason", reason)
-	m.stop(g.unknownMember(m.id))
+	m.stop(unknownMember(g.id, m.id))
 	g.release(m)
 	g.extract(m)
 	g.putTombstones(m)
@@ -242,7 +242,7 @@ func (g *Group) find(id, instance string) (*member, *apierror.Error) {
 		if m := g.members[id]; m != nil {
 			return m, nil
 		}
-		return nil, g.unknownMember(id)
+		return nil, unknownMember(g.id, id)
 	}
 	switch m := g.static[instance]; {
 	case m == nil:
@@ -255,8 +255,9 @@ func (g *Group) find(id, instance string) (*member, *apierror.Error) {
 	}
 }
 
-func (g *Group) unknownMember(id string) *apierror.Error {
-	return failf(kerr.UnknownMemberID, "group %q has no member %q; give up all partitions and join again", g.id, id)
+// unknownMember returns the error that makes a member join again.
+func unknownMember(group, member string) *apierror.Error {
+	return failf(kerr.UnknownMemberID, "group %q has no member %q; give up all partitions and join again", group, member)
 }
 
 // place returns the member that a joining one continues or replaces, or nil if it is new.

@@ -61,7 +61,15 @@ func (c *Coordinator) beginConsumerHeartbeat(id string, h *consumergroup.Heartbe
 		g.consumer.Heartbeat(h, reply)
 		return nil
 	}
-	if !h.Joins() || g != nil && g.share != nil {
+	if g != nil && g.share != nil {
+		return errNoGroup(id, g, consumerType)
+	}
+	if g != nil && h.Continues() {
+		// The group has become classic since this member's session ended. Kafka's GROUP_ID_NOT_FOUND
+		// would stop the consumer for good.
+		return h.UnknownIn(id)
+	}
+	if !h.Joins() {
 		return errNoGroup(id, g, consumerType)
 	}
 	switch g = s.admitGroup(id); {
