@@ -55,7 +55,7 @@ func (b *Broker) addRoutes(config *monitoring.Config, live *configs.Live) {
 	pages := console.New(console.Config{Server: shared, Cluster: cluster, Authorizer: b.api.Authorizer(), History: recorder, Version: b.config.Version,
 		Conditions: b.host.Health().Conditions, Margin: b.host.Health().Margin, Relay: b.relay, ReturnsLeadership: live.Static().Balance.Interval > 0,
 		MinInSync: func(t *metadata.Topic) int { return live.Broker().MinInSync(t) },
-		Archive: b.archiver.Status, Restorable: b.archiver.Restorable, SignOn: b.signOn, RedirectURL: live.Static().OIDCClient().RedirectURL})
+		Archive:   b.archiver.Status, Restorable: b.archiver.Restorable, SignOn: b.signOn, RedirectURL: live.Static().OIDCClient().RedirectURL})
 	proxy := restproxy.New(shared, cluster, b.relay)
 	config.Access.CheckHost, config.Console = guard.CheckHost, guard.Mode != configs.HTTPOff
 	config.Access.LogIn = guard.ForProfiles(b.hasCaughtUp)

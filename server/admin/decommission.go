@@ -173,7 +173,8 @@ func (s *Service) Decommission(ctx context.Context, broker int32, options MoveOp
 	if !up {
 		err := s.unregister(ctx, broker)
 		if err == nil {
-			result.Unregistered, result.MetadataQuorum = true, true
+			result.Unregistered = true
+			result.MetadataQuorum = true
 			return result, nil
 		}
 		if errors.Is(err, kerr.InvalidRequest) {

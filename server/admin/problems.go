@@ -29,7 +29,7 @@ type survey struct {
 	replicas replicaReports
 	// minInSync has the topics whose partitions are under-replicated.
 	minInSync minInSyncs
-	statuses []*tags.BrokerStatus
+	statuses  []*tags.BrokerStatus
 	// cordons has a value for each broker that is drained for its decommission.
 	cordons map[int32]string
 }

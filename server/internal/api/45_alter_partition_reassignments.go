@@ -12,8 +12,8 @@ import (
 
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
-	"github.com/millrace/millrace/internal/rules/margin"
 	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/internal/rules/margin"
 	"github.com/millrace/millrace/internal/rules/room"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/apierror"
