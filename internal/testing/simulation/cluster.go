@@ -61,6 +61,22 @@ type cluster struct {
 	store        *storetest.Memory // nil without an archive
 	// strangers are the machines that an operator has started by mistake. No client reaches them.
 	strangers []*node
+	// nodesMu orders the operator's changes of nodes with the reads of the load's clients.
+	nodesMu sync.Mutex
+}
+
+// currentNodes returns the nodes to a goroutine other than the operator's.
+func (c *cluster) currentNodes() []*node {
+	c.nodesMu.Lock()
+	defer c.nodesMu.Unlock()
+	return c.nodes
+}
+
+// setNodes changes the nodes while a load may run.
+func (c *cluster) setNodes(nodes []*node) {
+	c.nodesMu.Lock()
+	defer c.nodesMu.Unlock()
+	c.nodes = nodes
 }
 
 // node is a machine: its disk, and the process that runs on it, if any.
@@ -433,7 +449,7 @@ func (n *node) complete(partition int32) bool {
 func (c *cluster) leader(partition int32) *node {
 	var best *node
 	var term segment.Term
-	for _, n := range c.nodes {
+	for _, n := range c.currentNodes() {
 		if r, _ := n.replica(partition); r != nil {
 			if l := r.Leadership(); l.Leader && (best == nil || l.Term > term) {
 				best, term = n, l.Term

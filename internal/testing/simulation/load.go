@@ -147,7 +147,7 @@ func (c *client) patience() time.Duration {
 // target picks a replica that believes it leads: usually the one with the highest term, but
 // sometimes any, as a client with stale metadata would.
 func (c *client) target(partition int32) (*replication.Partition, *process) {
-	nodes := c.cluster.nodes
+	nodes := c.cluster.currentNodes()
 	first := c.rng.IntN(len(nodes))
 	switch c.rng.IntN(8) {
 	case 0: // which may reject the request

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/internal/testing/crashfs"
@@ -164,7 +163,7 @@ func (o *operator) restoreToBeforeGrowth() error {
 	o.load.abandon()
 
 	// The restored cluster does not have the fourth broker, so it is a stranger from here on.
-	o.nodes = o.others(later)
+	o.setNodes(o.others(later))
 	o.strangers = append(o.strangers, later)
 	for _, n := range o.nodes {
 		o.swapDisk(n, snapshots[n], "the old copy of its disk")
@@ -193,8 +192,7 @@ func (o *operator) addLeadingBroker() (*node, error) {
 	replicas := o.shuffled()
 	replicas[0] = added
 
-	synctest.Wait() // The load's clients read the list of nodes.
-	o.nodes = append(o.nodes, added)
+	o.setNodes(append(o.nodes, added))
 	o.latency()
 	if err := o.startWithCrashes(added); err != nil {
 		return nil, err
