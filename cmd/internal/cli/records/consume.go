@@ -72,6 +72,7 @@ type consumeOptions struct {
 	jsonValues  bool
 	printsJSON  bool
 	accepted    bool    // the command line has passed all checks
+	printedAll  bool    // no record is missing from the output
 	printed     [2]bool // whether the layout has the key, and the value
 	exit        bool
 	ends        bool            // by -e or a range
@@ -152,6 +153,7 @@ func NewConsumeCmd(a *app.App) *cobra.Command {
 
 		o.selection.noteZones(a)
 		err = cmp.Or(o.run(cmd.Context(), subscription, format), o.checkComplete(cmd.Context()))
+		o.printedAll = err == nil
 		return cmp.Or(err, o.decoding.finish())
 	}
 	return c

@@ -74,6 +74,11 @@ func (o *consumeOptions) checkComplete(ctx context.Context) error {
 // failPipe makes the program that reads JSON from a pipe fail too. A shell reports only the exit code of
 // a pipeline's last program.
 func (o *consumeOptions) failPipe(ctx context.Context, commandLine []string, err error) {
+	if o.printedAll {
+		// Only the decoding of some records has failed, and their own lines say so.
+		return
+	}
+
 	// A signal or a closed pipe is the usual end of any output but a range.
 	wasStopped := ctx.Err() != nil || errors.As(err, new(*app.Silent))
 	if wasStopped && !o.printsRange() {
