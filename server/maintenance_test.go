@@ -184,6 +184,33 @@ func TestUnreachedBrokerNamesItsAddress(t *testing.T) {
 	})
 }
 
+func TestUnreachedBrokerStopsWhenItIsDecommissioned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		z := openZones(t, "-")
+		failed := make(chan error, 1)
+		second := foundersOn(t, z.network, 2)[1]
+		second.Join = z.configs[0].Join
+		second.RPCAdvertise = "nowhere:2"
+		second.OnFatal = func(err error) { failed <- err }
+		openOnly(t, second)
+		time.Sleep(15 * time.Second)
+
+		result, err := z.service().Decommission(t.Context(), 2, admin.MoveOptions{})
+		if err != nil || !result.Unregistered {
+			t.Fatalf("%+v, %v", result, err)
+		}
+
+		select {
+		case err := <-failed:
+			if !strings.Contains(err.Error(), "it was decommissioned") {
+				t.Errorf("it stops with %v", err)
+			}
+		case <-time.After(time.Minute):
+			t.Error("it goes on waiting to be reached")
+		}
+	})
+}
+
 func TestNoTopicWaitsForABrokerThatIsAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		z := openZones(t, "-")

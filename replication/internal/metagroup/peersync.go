@@ -124,7 +124,7 @@ func newerThanView(saved []datadir.Peer, view *metadata.View) []datadir.Peer {
 	})
 }
 
-// forgetUnregistered stops the mux from dialing saved brokers that were unregistered, perhaps while
+// forgetUnregistered disconnects the mux from saved brokers that were unregistered, perhaps while
 // this node was down. It returns the remaining saved brokers.
 func (s *peerSyncer) forgetUnregistered(view *metadata.View) []datadir.Peer {
 	return slices.DeleteFunc(slices.Clone(s.node.KnownPeers()), func(p datadir.Peer) bool {
@@ -132,6 +132,9 @@ func (s *peerSyncer) forgetUnregistered(view *metadata.View) []datadir.Peer {
 		gone := !registered && view.Retired(p.Incarnation)
 		if gone {
 			s.mux.SetAddress(p.Node, "")
+
+			// A broker that nobody could dial may still run. It learns of its removal from its next handshake.
+			s.mux.SetIncarnation(p.Node, 0, p.Incarnation)
 		}
 		return gone
 	})
