@@ -44,7 +44,7 @@ bytes as they are stored.
 ` + maskHelp + `
 
 With -f json, schema_guids names a record's schemas so that produce finds them in another cluster.
-If consume fails, a pipe gets an unfinished line of JSON, on which the next program fails too.
+If consume fails before its end, a pipe gets an unfinished line of JSON, so the next program fails too.
 
 The records of aborted transactions are left out, and the log ends at the first record of an open
 transaction; a note says so. --read-uncommitted prints them all.
