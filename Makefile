@@ -4,7 +4,7 @@ GO      ?= go
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null)
 LDFLAGS := -s -w -X github.com/millrace/millrace/cmd/internal/cli.version=$(VERSION)
 # The build tags of the tests that make test leaves to other targets.
-TEST_TAGS := azure,bugsearch,chart,compat,deb,debezium,differential,emulated,external,failover,install,interop,invariants,keycloak,mounts,movein,plantedbug,realstories,s3,slowdisk,stories,tablebench,trino
+TEST_TAGS := azure,bugsearch,chart,compat,costs,deb,debezium,differential,emulated,external,failover,install,interop,invariants,keycloak,mounts,movein,plantedbug,realstories,s3,slowdisk,stories,tablebench,trino
 # The second tag makes channels of the locks in franz-go, so that a wait for one does not stop virtual time.
 STORY_TAGS := stories synctests
 # These folders are modules of their own, so that Millrace's does not depend on their libraries.
@@ -349,7 +349,7 @@ shaken: ## fuzz the scheduler: run PACKAGES while goroutines are delayed at rand
 
 ##@ Measure
 
-.PHONY: idle bench-peers bench
+.PHONY: idle bench-peers costs
 
 idle: build lab ## what PARTITIONS (1000) idle partitions cost three brokers (Linux)
 	@bin/lab idle -millrace bin/millrace -partitions $(PARTITIONS)
@@ -358,17 +358,6 @@ bench-peers: build ## the same loads on Kafka, JetStream and Millrace, for hours
 	@$(GO) -C internal/testing/peerbench build -buildvcs=false -o '$(CURDIR)/bin/peerbench' .
 	@exec bin/peerbench $(ARGS)
 
-bench: PARTS = $(ONLY)
-bench: BROKER = -millrace '$(CURDIR)/bin/millrace'
-bench: build ## one part's speed beside its yardstick: ONLY=storage, sdk, webhook, mirror, copies, postgres or tables (docs/internals/costs.md)
-	@$(call known,storage sdk webhook mirror copies postgres tables)
-	$(call part,storage) $(GO) test -p 1 -run '^$$' -bench Ratio -benchtime 100x ./segment ./log ./server/internal/network
-	$(call part,storage) $(GO) test -run '^$$' -bench RetentionStall -benchtime 1x ./log
-	$(call part,sdk) $(GO) test -run '^$$' -bench 'TypedSend|RunRatio' -benchtime 10x ./client
-	$(call part,sdk) $(GO) test -run '^$$' -bench ByKeyRatio -benchtime 2x ./client
-	$(call part,sdk) $(GO) test -p 1 -run '^$$' -bench BacklogMemory -benchtime 2x ./client ./cmd/internal/cli
-	$(call part,webhook) $(GO) test -run '^$$' -bench WebhookRatio -benchtime 5x ./cmd/internal/connector/webhook
-	$(call part,mirror) $(GO) test -count=1 -vet=off -tags movein -timeout 2h -v -run TestSpeed ./internal/testing/movein $(BROKER) $(ARGS)
-	$(call part,copies) $(GO) test -count=1 -vet=off -tags movein -timeout 1h -v -run TestCompareBuilds ./internal/testing/movein $(BROKER) -base '$(abspath $(BASE))' $(ARGS)
-	$(call part,postgres) $(GO) test -count=1 -vet=off -tags debezium -timeout 1h -v -run TestSpeed ./internal/testing/debezium $(BROKER) $(ARGS)
-	$(call part,tables) $(GO) test -count=1 -vet=off -tags tablebench -timeout 1h -v ./cmd/internal/connector/iceberg/tablebench $(BROKER) $(ARGS)
+costs: ## what each interface costs beside the last release; fails if a count has grown by a tenth; ONLY=regexp (Linux, kcat, PostgreSQL)
+	$(GO) test -count=1 -vet=off -timeout 60m -v $(call tags,costs) -run TestCosts ./internal/testing/costs \
+	  -build-pgo '$(if $(QUICK),off,$(PGO))' -only '$(value ONLY)' $(ARGS)

@@ -42,6 +42,7 @@
 //
 //	copycheck     mirror, backup and restore
 //	compat        the data and programs of earlier releases
+//	costs         the counts and times of each interface, beside the last release
 //	differential  the responses of Apache Kafka
 //	interop       the clients of others
 //	structure     imports, and the sizes of files

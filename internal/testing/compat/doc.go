@@ -37,7 +37,7 @@
 //
 // # Adding a release
 //
-// Add its row in main_test.go, name it in .ci/run, and empty the table of breaks. Add its new commands
+// Add its row in package released, name it in .ci/run, and empty the table of breaks. Add its new commands
 // and routes to the surface, and what it newly stores to the folder. Then let it write its zip file in
 // testdata/folders/releases:
 //

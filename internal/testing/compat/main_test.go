@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/internal/testing/localcluster"
+	"github.com/millrace/millrace/internal/testing/released"
 	"github.com/millrace/millrace/internal/testing/testbinary"
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -31,20 +32,20 @@ const (
 
 // build is a source tree and the binary built from it.
 type build struct {
-	name, commit   string
+	name           string
 	level          metadata.Level // the highest that it supports
 	source, binary string
 	environ        []string // for a broker, as KEY=VALUE
 }
 
-// releases are in the order of their age. A new one is a row at the end.
-var releases = []build{
-	{name: "0.1.0", commit: "034f00b313ada01bada13dbf7d2ae5f1e30e8b56", level: 1},
-	{name: "0.2.0", commit: "1b101dc32381d8a38a34325187c6a3e81f3a718e", level: 5},
-	{name: "0.3.0", commit: "86c74690a267740de26024837610026e22eea405", level: 8},
-	{name: "0.4.0", commit: "e5f6c8701ebe8a7e656585dfba57f4542a5e2f94", level: 8},
-	{name: "0.5.0", commit: "abb043286d07caf1ec707085874d42e47f43e038", level: 9},
-	{name: "0.6.0", commit: "8dacfd9fa2da25e6accad2ac17801bcbc6434ef1", level: 10},
+// releases are in the order of their age.
+var releases = releaseBuilds()
+
+func releaseBuilds() (all []build) {
+	for _, r := range released.All {
+		all = append(all, build{name: r.Name, level: r.Level})
+	}
+	return all
 }
 
 // TestMain adds the sources and the binaries of these.
@@ -98,7 +99,7 @@ func TestMain(m *testing.M) {
 // buildAll builds the last release, the writer and the working tree.
 func buildAll(dir string) error {
 	if *onlyRelease != "" && place(*onlyRelease) < 0 {
-		return fmt.Errorf("-release %s: main_test.go lists no such release", *onlyRelease)
+		return fmt.Errorf("-release %s: package released lists no such release", *onlyRelease)
 	}
 
 	if err := buildRelease(dir, &last); err != nil {
@@ -118,26 +119,15 @@ func buildAll(dir string) error {
 	return err
 }
 
-func buildRelease(dir string, released *build) error {
-	released.source, released.binary = filepath.Join(dir, released.name), filepath.Join(dir, released.name, "millrace")
-	if _, err := output(current.source, "git", "cat-file", "-e", released.commit+"^{commit}"); err != nil {
-		return fmt.Errorf("these tests build release %s from commit %.7s, which this checkout lacks: "+
-			"use a full clone, or run \"git fetch --unshallow\" in a shallow one\n%w", released.name, released.commit, err)
+func buildRelease(dir string, b *build) (err error) {
+	b.source, err = released.All[place(b.name)].Unpack(current.source, dir)
+	if err != nil {
+		return err
 	}
-	archive := filepath.Join(dir, "source.tar")
-	for _, step := range []struct {
-		dir  string
-		line []string
-	}{
-		{current.source, []string{"git", "archive", "--prefix", released.name + "/", "-o", archive, released.commit}},
-		{dir, []string{"tar", "-xf", archive}},
-		{released.source, []string{"go", "build", "-ldflags=-w", "-o", released.binary, "./cmd/millrace"}},
-	} {
-		if _, err := output(step.dir, step.line...); err != nil {
-			return err
-		}
-	}
-	return nil
+
+	b.binary = filepath.Join(b.source, "millrace")
+	_, err = output(b.source, "go", "build", "-ldflags=-w", "-o", b.binary, "./cmd/millrace")
+	return err
 }
 
 // command prepares a command without the user's MILLRACE_ settings. The go command gets -trimpath,

@@ -1,7 +1,9 @@
 // Package movein moves from Apache Kafka to Millrace with the built binary, as a user would. Its
 // tests have the build tag movein, and those with Kafka need Java and Maven.
 //
-//	make test-external ONLY=move-in                               # under load, with kills, through the cutover
-//	make bench ONLY=mirror ARGS='-megabytes 1000'   # beside MirrorMaker 2 (Linux)
-//	make bench ONLY=copies BASE=/path/to/millrace   # beside another build, without Kafka (Linux)
+//	make test-external ONLY=move-in   # under load, with kills, through the cutover
+//
+// On Linux, this measures the mirror beside MirrorMaker 2:
+//
+//	go test -tags movein -timeout 2h -v -run TestSpeed ./internal/testing/movein -millrace $PWD/bin/millrace
 package movein

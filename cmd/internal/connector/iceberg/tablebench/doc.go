@@ -1,8 +1,8 @@
 // Package tablebench measures the iceberg connector: its rate and memory beside those of millrace
 // consume, and what many commits cost. It needs Linux, Python and 25 GB of disk.
 //
-//	make bench ONLY=tables
-//	make bench ONLY=tables ARGS='-scale 0.1 -run TestRate'
+//	go test -tags tablebench -timeout 1h -v ./cmd/internal/connector/iceberg/tablebench -millrace $PWD/bin/millrace
 //
-// The tests print their figures, and fail only if a program fails or a table has the wrong rows.
+// With -scale 0.1 it takes a tenth of the data. The tests print their figures, and fail only if a program
+// fails or a table has the wrong rows.
 package tablebench

@@ -58,7 +58,7 @@ type backlog struct {
 // newBacklog starts a broker, and produces values of so many bytes in all.
 func newBacklog(t *testing.T, w workload, size int) *backlog {
 	if *executable == "" {
-		t.Fatal("-millrace is missing; run make bench ONLY=tables")
+		t.Fatal("give the executable to measure with -millrace PATH")
 	}
 	testbinary.HideProfiles()
 
