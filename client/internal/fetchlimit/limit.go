@@ -4,6 +4,8 @@
 // [Limit] is the consumer's decompressor, and puts off the batches for which there is no room.
 // franz-go keeps a partition's records up to such a batch, and fetches the rest again. To make that
 // rare, the Limit also sizes the fetches by the memory that the last responses took.
+//
+// The first fetches are small, so that a program that wants only a few records does not pay for a backlog.
 package fetchlimit
 
 import (
@@ -26,6 +28,8 @@ const (
 	recordOverhead = int64(unsafe.Sizeof(kgo.Record{}) + unsafe.Sizeof(&kgo.Record{}))
 	// batchHeaderBytes is what a batch takes in a response besides its records.
 	batchHeaderBytes = 61
+	// firstFetch is the size of the first fetch. Each later one may be larger by all that was decoded before it.
+	firstFetch = 256 << 10
 )
 
 // Limit keeps the responses of all brokers together within some bytes, plus one batch for each broker.
@@ -42,6 +46,7 @@ type Limit struct {
 	mu        sync.Mutex
 	responses map[int32]*response // by broker; franz-go holds one of each at a time
 	held      int64               // the memory of the responses
+	decoded   int64               // the memory of all responses so far
 	putOff    bool                // a batch was put off since Polled last freed the room
 	fetchSize float64             // what a fetch asks for now
 	unpaused  int                 // so many of franz-go's next pauses are left out; see RetryBackoff
@@ -207,6 +212,7 @@ func (l *Limit) OnFetchBatchRead(broker kgo.BrokerMetadata, _ string, _ int32, b
 	r.fetched += int64(batch.CompressedBytes) + batchHeaderBytes
 	r.memory += memory
 	l.held += memory
+	l.decoded += memory
 	r.nextFetch = r.sizeFor(l.share(), l.held >= l.bytes)
 
 	// franz-go has one size for all brokers.
@@ -241,6 +247,7 @@ func (r *response) sizeFor(memory float64, cut bool) float64 {
 
 // setFetchSize keeps within the client's own options. The caller holds mu.
 func (l *Limit) setFetchSize(size float64) {
+	size = min(size, float64(firstFetch+l.decoded))
 	size = max(size, float64(l.leastFetch))
 	l.fetchSize = min(size, float64(l.mostFetch))
 	l.client.UpdateFetchMaxBytes(int32(l.fetchSize), l.partitionFetch)

@@ -16,8 +16,10 @@ import (
 const limitBytes, mostFetch = 1 << 20, 256 << 10
 
 // attached returns a limit whose client cannot connect. The tests call its hooks as franz-go would.
-func attached(t *testing.T) *Limit {
-	l := New(limitBytes)
+func attached(t *testing.T) *Limit { return attachedWith(t, limitBytes, mostFetch) }
+
+func attachedWith(t *testing.T, bytes int64, mostFetch int32) *Limit {
+	l := New(bytes)
 	offline := kgo.Dialer(func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed })
 	client, err := kgo.NewClient(append(l.Options(), offline, kgo.FetchMaxBytes(mostFetch))...)
 	if err != nil {
@@ -111,6 +113,20 @@ func TestFetchesFollowTheMemoryOfResponses(t *testing.T) {
 				t.Errorf("a fetch asks for %v bytes, want %v", l.fetchSize, c.want)
 			}
 		})
+	}
+}
+
+func TestFetchesBeginSmallAndGrowWithWhatWasRead(t *testing.T) {
+	const bytes = 64 << 20
+	l := attachedWith(t, bytes, bytes)
+
+	for _, want := range []int{256 << 10, 512 << 10, 1 << 20, 2 << 20, 4 << 20, 8 << 20, 16 << 20, bytes / 2, bytes / 2} {
+		if l.fetchSize != float64(want) {
+			t.Fatalf("a fetch asks for %v bytes, want %v", l.fetchSize, want)
+		}
+
+		fetch(1)(l)
+		decode(1, want, want)(l)
 	}
 }
 
