@@ -39,6 +39,27 @@ func (o *produceOptions) readsStandardInput() bool {
 	return slices.Contains(o.files, inputFile{name: standardInput})
 }
 
+// inputNeverPauses reports whether all input comes from regular files, as standard input can too.
+func (o *produceOptions) inputNeverPauses() bool {
+	mayPause := func(f inputFile) bool {
+		if f.name == standardInput {
+			return !isRegularFile(o.app.In)
+		}
+		return !f.regular
+	}
+	return !slices.ContainsFunc(o.files, mayPause)
+}
+
+func isRegularFile(r io.Reader) bool {
+	file, isFile := r.(*os.File)
+	if !isFile {
+		return false
+	}
+
+	info, err := file.Stat()
+	return err == nil && info.Mode().IsRegular()
+}
+
 // endOfInputKeys names the keys that end the input from a terminal.
 func endOfInputKeys() string {
 	if runtime.GOOS == "windows" {

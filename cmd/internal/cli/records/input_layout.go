@@ -13,7 +13,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/rules"
 )
@@ -52,6 +51,7 @@ type layoutReader struct {
 	header layoutParts
 	ending string // the literal at the end of the layout
 	text   bool   // the layout has no sizes and no binary numbers
+	plain  bool   // its only verbs are %k and %v, without modifiers
 	fields *kgo.RecordReader
 }
 
@@ -87,6 +87,8 @@ func newLayoutReader(in *input, layout string) (*layoutReader, error) {
 		return strings.IndexByte("TKV", p.verb) >= 0 ||
 			p.modifier == "byte" || strings.HasPrefix(p.modifier, "big") || strings.HasPrefix(p.modifier, "little")
 	})
+	l.plain = !slices.ContainsFunc(parts, func(p layoutPart) bool { return p.verb != 0 && p.source != "%k" && p.source != "%v" })
+
 	var err error
 	l.fields, err = kgo.NewRecordReader(nil, widened.String())
 	return l, err
@@ -138,8 +140,8 @@ func (l *layoutReader) open() recordSource {
 	buffered := bufio.NewReader(&chunkReader)
 	return l.in.chunks(l.ending, limit, func(c chunk) (*inputRecord, error) {
 		return l.parseChunk(c, func(text []byte) (*inputRecord, error) {
-			if len(l.parts) == 2 && l.parts[0].source == "%v" { // the default layout: no parsing
-				return &inputRecord{Record: client.Record{Value: append([]byte{}, text...)}}, nil
+			if r := l.cut(text); r != nil {
+				return r, nil
 			}
 			whole = append(append(whole[:0], text...), l.ending...)
 			chunkReader.Reset(whole)
@@ -148,6 +150,39 @@ func (l *layoutReader) open() recordSource {
 			return l.next()
 		})
 	})
+}
+
+// cut is a quick way to parse a chunk whose fields are a plain key and value, since franz-go looks for a
+// separator byte by byte. It returns nil for other layouts, and for a text that does not follow its own.
+func (l *layoutReader) cut(text []byte) *inputRecord {
+	if !l.plain {
+		return nil
+	}
+
+	r := new(inputRecord)
+	rest := append([]byte{}, text...) // No field is null, as it would be in a clone of nothing.
+	last := len(l.parts) - 2
+
+	for i, p := range l.parts[:last+1] {
+		field, found := rest, true
+		switch {
+		case p.verb == 0:
+			rest, found = bytes.CutPrefix(rest, []byte(p.literal))
+		case i < last:
+			field, _, found = bytes.Cut(rest, []byte(l.parts[i+1].literal))
+			rest = rest[len(field):]
+		}
+
+		switch {
+		case !found:
+			return nil
+		case p.verb == 'k':
+			r.Key = slices.Clip(field)
+		case p.verb == 'v':
+			r.Value = slices.Clip(field)
+		}
+	}
+	return r
 }
 
 // uniqueEnding reports whether the layout ends in a literal whose last byte is in no other one.

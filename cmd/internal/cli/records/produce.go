@@ -303,12 +303,19 @@ func (n *onceNotes) close() {
 func (o *produceOptions) open(ctx context.Context, to *destination) (*client.Client, error) {
 	limited, done := o.app.Limit(ctx)
 	defer done()
-	c, err := o.app.Open(limited,
+
+	options := []client.Option{
 		client.WithCompression(client.Codec(o.codec)),
 		client.WithKgo(
 			kgo.RetryBackoffFn(func(int) time.Duration { return retryPause }),
 			kgo.RecordPartitioner(inputPartitioner{}),
-		))
+		),
+	}
+	if o.rate == 0 && o.inputNeverPauses() {
+		options = append(options, client.WithLinger(fileLinger))
+	}
+
+	c, err := o.app.Open(limited, options...)
 	if err != nil {
 		return nil, err
 	}

@@ -28,6 +28,9 @@ const (
 	// retryPause is the pause between two tries of a batch: longer ones would make
 	// the client see too late that time is up.
 	retryPause = 250 * time.Millisecond
+	// fileLinger lets a file's records fill the batches of many partitions. Nobody waits for it, since the
+	// end of the input sends all.
+	fileLinger = 200 * time.Millisecond
 )
 
 // errStalled is the cause when no acknowledgement came in time.
@@ -52,12 +55,6 @@ type production struct {
 	first        error     // of those that failed by themselves
 	doubt        error     // of those that have no answer, or were not sent any more
 	moved        time.Time // the last outcome, or when there began to be something to wait for
-}
-
-// item is what was read: a record or the end of the input.
-type item struct {
-	record *inputRecord
-	err    error
 }
 
 // all produces until next gives io.EOF, anything fails, nothing is acknowledged for
@@ -89,39 +86,46 @@ func (p *production) all(ctx context.Context, next recordSource) error {
 	return blameDisk(ctx, p.client, p.outcome(ctx, err))
 }
 
-// send gives records to the client. The input is read by a goroutine that may be left
-// behind in a read, which nothing can end: at a terminal it lasts until the process
-// does.
+// send gives records to the client. That is done by a goroutine that may be left behind in a read, which
+// nothing can end: at a terminal it lasts until the process does.
 func (p *production) send(ctx, sending context.Context, stop func(), next recordSource) error {
-	input, enough := make(chan item), make(chan struct{})
-	defer close(enough)
-	go func() {
-		for {
-			r, err := next()
-			select {
-			case input <- item{r, err}:
-			case <-enough:
-				return
-			}
-			if err != nil {
-				return
-			}
+	var giving sync.Mutex
+	giveUnlessStopped := func(r *inputRecord) bool {
+		giving.Lock()
+		defer giving.Unlock()
+
+		if ctx.Err() != nil || sending.Err() != nil {
+			return false
 		}
-	}()
+		p.sendOne(ctx, sending, stop, r)
+		return true
+	}
+
+	ended := make(chan error, 1)
+	go func() { ended <- forEachRecord(next, giveUnlessStopped) }()
+
+	select {
+	case err := <-ended:
+		return err
+	case <-ctx.Done():
+		// A record that is being given must be counted before the caller flushes. No other follows it.
+		giving.Lock()
+		defer giving.Unlock()
+		return nil
+	}
+}
+
+// forEachRecord calls use until the input ends, or use returns false.
+func forEachRecord(next recordSource, use func(*inputRecord) bool) error {
 	for {
-		select {
-		case <-ctx.Done():
+		r, err := next()
+		switch {
+		case errors.Is(err, io.EOF):
 			return nil
-		case <-sending.Done():
+		case err != nil:
+			return err
+		case !use(r):
 			return nil
-		case in := <-input:
-			switch {
-			case errors.Is(in.err, io.EOF):
-				return nil
-			case in.err != nil:
-				return in.err
-			}
-			p.sendOne(ctx, sending, stop, in.record)
 		}
 	}
 }
