@@ -59,7 +59,7 @@ func TestCacheKeepsABlockForItsFirstRead(t *testing.T) {
 		get(2, routing.ErrLoading, 1)
 		get(1, nil, 2)
 		get(3, routing.ErrLoading, 2)
-		time.Sleep(unreadTime)
+		time.Sleep(holdTime)
 		get(3, nil, 3)
 	})
 }

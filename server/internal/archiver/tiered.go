@@ -139,21 +139,52 @@ func (l *tieredLog) Read(from, limit segment.Offset, maxBytes int64, minOne bool
 
 // ReadCommitted implements routing.Log.
 func (l *tieredLog) ReadCommitted(from, limit segment.Offset, maxBytes int64, minOne bool) (log.Slice, []segment.AbortedTransaction, error) {
+	read, err := l.Peek(from, limit, maxBytes, minOne)
+	if err == routing.ErrLoading {
+		l.Demand(from)
+	}
+
+	read.Delivered()
+	return read.Slice, read.Aborted, err
+}
+
+// Peek implements routing.TieredLog.
+func (l *tieredLog) Peek(from, limit segment.Offset, maxBytes int64, minOne bool) (routing.Peeked, error) {
+	return l.read(l.a.downloads.holdBlock, from, limit, maxBytes, minOne)
+}
+
+// Demand implements routing.TieredLog.
+func (l *tieredLog) Demand(from segment.Offset) {
+	read, err := l.read(l.a.downloads.block, from, l.LocalStart(), 0, false)
+	read.Slice.Release()
+
+	if err != routing.ErrLoading {
+		// Another reader's download has ended meanwhile, which may not have woken this one.
+		l.Wake()
+	}
+}
+
+// blockSource is downloads.block or downloads.holdBlock.
+type blockSource func(*published, archive.Extent, waiter) ([]byte, error)
+
+// read reads committed records from the disk, or else from the archive.
+func (l *tieredLog) read(source blockSource, from, limit segment.Offset, maxBytes int64, minOne bool) (routing.Peeked, error) {
 	for {
 		s, aborted, err := l.Log.ReadCommitted(from, limit, maxBytes, minOne)
 		if !errors.Is(err, log.ErrOffsetOutOfRange) || !l.onlyArchived(from) {
-			return s, aborted, err
+			return routing.Peeked{Slice: s, Aborted: aborted}, err
 		}
 
 		// After a forced recovery the archive may differ from the local log above its start.
 		archiveLimit := min(limit, l.LocalStart())
-		s, aborted, err = l.readArchive(from, archiveLimit, maxBytes, minOne)
-		if err != nil || s.Length > 0 || s.Next == from {
-			return s, aborted, l.failed(from, err)
+		read, err := l.readArchive(source, from, archiveLimit, maxBytes, minOne)
+		if err != nil || read.Slice.Length > 0 || read.Slice.Next == from {
+			return read, l.failed(from, err)
 		}
 
 		// The block has no records from that offset on, so the read goes on after it.
-		from = s.Next
+		read.Delivered()
+		from = read.Slice.Next
 	}
 }
 
@@ -173,26 +204,35 @@ var errNotArchived = errors.New("the archive lacks that offset")
 
 // readArchive reads from the one block that has an offset. It returns routing.ErrLoading until the cache
 // has that.
-func (l *tieredLog) readArchive(from, limit segment.Offset, maxBytes int64, minOne bool) (log.Slice, []segment.AbortedTransaction, error) {
+func (l *tieredLog) readArchive(source blockSource, from, limit segment.Offset, maxBytes int64, minOne bool) (routing.Peeked, error) {
 	root, err := l.root()
 	if err != nil {
-		return log.Slice{}, nil, err
+		return routing.Peeked{}, err
 	}
 	blocks, at, err := l.blocksAt(root, int64(from), l.Log)
 	if err != nil {
-		return log.Slice{}, nil, err
+		return routing.Peeked{}, err
 	}
 	block := blocks[at]
+	end := min(limit, segment.Offset(block.End))
 
 	var s log.Slice
-	data, err := l.a.downloads.block(root, block, l.Log)
+	data, err := source(root, block, l.Log)
 	if err == nil {
-		s, err = cut(data, from, min(limit, segment.Offset(block.End)), maxBytes, minOne)
+		s, err = cut(data, from, end, maxBytes, minOne)
 	}
 
 	// The next blocks are requested also while this one is still loading.
 	l.readAhead(root, block.End, l.blocksAhead(blocks, at, s))
-	return s, abortedIn(block, max(from, s.First), s.Next), err
+	if err != nil {
+		return routing.Peeked{}, err
+	}
+
+	read := routing.Peeked{Slice: s, Aborted: abortedIn(block, max(from, s.First), s.Next)}
+	if s.Next >= end {
+		read.OnDelivery = func() { l.a.downloads.blocks.release(keyOf(block)) }
+	}
+	return read, nil
 }
 
 // blocksAhead returns how many blocks to load after a read from one of a chunk's.
@@ -204,7 +244,7 @@ func (l *tieredLog) blocksAhead(blocks []archive.Extent, at int, read log.Slice)
 
 	previous := blocks[at-1]
 	switch {
-	case l.a.downloads.blocks.has(cacheKey{previous.Ref, previous.End}):
+	case l.a.downloads.blocks.has(keyOf(previous)):
 		// The reader goes through the blocks in order.
 		return readAhead
 	case int64(read.Next) == blocks[at].End:

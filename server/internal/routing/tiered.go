@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -27,6 +28,27 @@ type TieredLog interface {
 	// KnowsStart reports whether the leader of a term can trust StartOffset. It finds that out in
 	// the background, and with wait it waits a moment for the result.
 	KnowsStart(ctx context.Context, term segment.Term, wait bool) bool
+	// Peek is ReadCommitted for a reader of many partitions, which may deliver less than it has read. While
+	// the cache is full, ErrLoading comes without a download, so that the reader finishes what it has begun.
+	Peek(from, limit segment.Offset, maxBytes int64, minOne bool) (Peeked, error)
+	// Demand starts the download for an offset however full the cache is, and wakes the subscribers after
+	// it. A reader calls it when none of its Peeks has found archived records.
+	Demand(from segment.Offset)
+}
+
+// Peeked is the result of TieredLog.Peek.
+type Peeked struct {
+	Slice   log.Slice
+	Aborted []segment.AbortedTransaction
+	// OnDelivery is nil, or frees the download that ends with the slice.
+	OnDelivery func()
+}
+
+// Delivered tells the log that the reader has taken the whole slice, and will not ask for it again.
+func (p Peeked) Delivered() {
+	if p.OnDelivery != nil {
+		p.OnDelivery()
+	}
 }
 
 // LocalLog returns the part of any log that is on the disk. Unlike a TieredLog, which is made anew for

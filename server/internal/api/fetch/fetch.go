@@ -51,8 +51,7 @@ type request struct {
 	counting, behind, undercounted bool
 	tallies                        map[int32]log.Tally
 
-	// loading says that a partition waits for the archive.
-	loading bool
+	archive archiveReads
 
 	// throttled says that the client is over its quota, so it gets a response at once, without
 	// records. Otherwise quotaBytes limits the response like max_bytes.
@@ -102,6 +101,8 @@ type fetchResult struct {
 	size      int64
 	added     int64 // the part of size that inflating has added
 	claimed   int64 // see request.claimed
+	// onDelivery is that of routing.Peeked, if the result has all that was read.
+	onDelivery func()
 
 	// leader is the replica, if it is the ready leader, and topicID is then that of its topic.
 	leader  routing.Partition
@@ -115,7 +116,8 @@ type fetchResult struct {
 // collect reads or counts the available records of every requested partition, within the limits.
 func (f *request) collect(ctx context.Context) {
 	f.view = f.handler.router.View()
-	f.loading, f.behind = false, false
+	f.archive = archiveReads{}
+	f.behind = false
 	f.results, f.bytes, f.claimed, f.failed = f.results[:0], 0, 0, false
 	if !f.incremental {
 		f.results = slices.Grow(f.results, len(f.wanted))
@@ -139,6 +141,10 @@ func (f *request) collect(ctx context.Context) {
 		f.addResult(ctx, want, denial, limit-f.claimed)
 	}
 	f.memory.Trim()
+
+	if f.memory.Needed() == 0 {
+		f.archive.demandIfStalled()
+	}
 }
 
 // addResult reads a partition unless it is denied, and counts the result against the limits.
@@ -273,7 +279,8 @@ func (f *request) readRecords(result *fetchResult, topic *metadata.Topic, commit
 		return nil
 	}
 
-	slice, aborted, err := f.readSlice(records, committed, want.offset, end, room.all)
+	read, err := f.readSlice(records, committed, want.offset, end, room.all)
+	slice, aborted := read.Slice, read.Aborted
 	if err == nil {
 		result.claimed, err = f.fit(&slice, settings, room)
 	}
@@ -281,7 +288,7 @@ func (f *request) readRecords(result *fetchResult, topic *metadata.Topic, commit
 		slice.Release()
 	}
 	if errors.Is(err, routing.ErrLoading) {
-		f.loading = true
+		f.archive.noteLoading(records, want.offset)
 		return nil
 	}
 	if errors.Is(err, routing.ErrArchive) || errors.Is(err, log.ErrOffsetOutOfRange) { // the log start may have moved meanwhile
@@ -311,26 +318,45 @@ func (f *request) readRecords(result *fetchResult, topic *metadata.Topic, commit
 	if result.size > 0 {
 		result.aborted = aborted
 	}
+	if result.size-result.added == sliceSize(&read.Slice) {
+		result.onDelivery = read.OnDelivery
+	}
 	return nil
 }
 
 // readSlice reads a partition's share of the response, at most limit bytes between two offsets. For
 // a consumer of committed records it also returns the aborted transactions among them. Their records
 // are sent like all others, and the consumer drops them.
-func (f *request) readSlice(records routing.Log, committed bool, from, end segment.Offset, limit int64) (slice log.Slice, aborted []segment.AbortedTransaction, err error) {
+func (f *request) readSlice(records routing.Log, committed bool, from, end segment.Offset, limit int64) (routing.Peeked, error) {
 	portion := min(limit, f.handler.configs.Broker().PartitionBytes+int64(max(f.body.MinBytes, 0)))
 	for ; ; portion = limit {
-		if committed {
-			slice, aborted, err = records.ReadCommitted(from, end, portion, f.bytes == 0)
-		} else {
-			slice, err = records.Read(from, end, portion, f.bytes == 0)
-		}
-		if err != nil || portion == limit || slice.Next >= end || sliceSize(&slice) > 0 {
-			return slice, aborted, err
+		read, err := f.readLog(records, committed, from, end, portion)
+		if err != nil || portion == limit || read.Slice.Next >= end || sliceSize(&read.Slice) > 0 {
+			return read, err
 		}
 		// The next batch is large, and must not starve behind other partitions.
-		slice.Release()
+		read.Slice.Release()
 	}
+}
+
+// readLog reads once, from the archive or from the disk.
+func (f *request) readLog(records routing.Log, committed bool, from, end segment.Offset, limit int64) (read routing.Peeked, err error) {
+	minOne := f.bytes == 0
+	tiered, isTiered := records.(routing.TieredLog)
+
+	switch {
+	case isTiered && from < tiered.LocalStart():
+		read, err = tiered.Peek(from, end, limit, minOne)
+		f.archive.found = f.archive.found || sliceSize(&read.Slice) > 0
+		if !committed {
+			read.Aborted = nil
+		}
+	case committed:
+		read.Slice, read.Aborted, err = records.ReadCommitted(from, end, limit, minOne)
+	default:
+		read.Slice, err = records.Read(from, end, limit, minOne)
+	}
+	return read, err
 }
 
 // keep charges memory for a slice that is sent as stored, or leaves the slice for the next fetch if
@@ -403,6 +429,9 @@ func (f *request) response(session fetchSession) *fetchResponse {
 			hints[result.hint.Node] = struct{}{}
 		}
 		resp.add(result)
+		if result.onDelivery != nil {
+			result.onDelivery()
+		}
 		f.handler.meter.Fetched(result.topic, result.size)
 	}
 	if f.body.Version >= 16 && len(hints) > 0 {

@@ -131,7 +131,7 @@ func (h *Handler) Handle(ctx context.Context, r *network.Request, client Client)
 	}
 	if f.incremental {
 		// Even if this fetch has not waited, the next can then skip what is unchanged.
-		f.watcher.subscribe(f.results, f.loading)
+		f.watcher.subscribe(f.results, f.archive.loading())
 	}
 	usage.Charge(quota.FetchedBytes, float64(f.storedBytes()))
 	client.Listing.noteFetch(f)

@@ -71,7 +71,7 @@ func (f *request) poll(ctx context.Context) error {
 
 	// Even after that there may be nothing to send, if the records are archived or were compacted away.
 	f.refresh(ctx)
-	if f.loading && f.bytes == 0 {
+	if f.archive.loading() && f.bytes == 0 {
 		wait = max(wait, loadWait)
 	}
 	if f.enough() || wait == 0 {
@@ -121,7 +121,7 @@ func (f *request) await(ctx context.Context, wait time.Duration) error {
 	defer timer.Stop()
 
 	for {
-		f.watcher.subscribe(f.results, f.loading)
+		f.watcher.subscribe(f.results, f.archive.loading())
 
 		expired := false
 		select {
@@ -166,7 +166,7 @@ func (f *request) enough() bool {
 	}
 
 	// As in Kafka, a fetch with min_bytes 0 does not wait for new records.
-	return f.bytes > 0 || f.body.MinBytes <= 0 && !f.loading
+	return f.bytes > 0 || f.body.MinBytes <= 0 && !f.archive.loading()
 }
 
 // leadsAny reports whether this broker leads one of the fetch's partitions.

@@ -89,3 +89,11 @@ func (l *archivedLog) Read(from, limit segment.Offset, maxBytes int64, minOne bo
 	}
 	return l.Log.Read(from, limit, maxBytes, minOne)
 }
+
+func (l *archivedLog) Peek(from, limit segment.Offset, maxBytes int64, minOne bool) (routing.Peeked, error) {
+	slice, err := l.Read(from, limit, maxBytes, minOne)
+	return routing.Peeked{Slice: slice}, err
+}
+
+// Demand has nothing to do, since the model ends each download itself.
+func (l *archivedLog) Demand(segment.Offset) {}
