@@ -94,48 +94,35 @@ func (l *Partition) addPacked(e Extent) {
 	}
 }
 
-// packed visits blocks of packs. Each takes a request and most are small, so it reads ahead.
-func (s scan) packed(ctx context.Context, list []Extent) error {
-	list = From(list, s.from)
-	for len(list) > 0 {
-		n := min(fitting(list, readBytes), parallelReads)
-		pieces := s.readPacked(ctx, list[:n])
-		list = list[n:]
-
-		for _, piece := range pieces {
-			err := piece.Corrupt
-			if err != nil {
-				err = s.failed(ctx, piece.Extent, err)
-			} else {
-				err = s.visit(piece)
-			}
-			if err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
 // readPacked reads consecutive blocks of packs at once. It returns one piece, or one for each block if
-// any read has failed.
-func (s scan) readPacked(ctx context.Context, blocks []Extent) []Piece {
+// any is corrupt. Without batches it only finds the blocks that no pack has.
+func (p Point) readPacked(ctx context.Context, blocks []Extent, batches bool) ([]Piece, error) {
 	pieces := make([]Piece, len(blocks))
-	var group errgroup.Group
+	group, reading := errgroup.WithContext(ctx)
 	for i, e := range blocks {
 		pieces[i].Extent = e
-		if s.batches || !e.valid() {
-			group.Go(func() error {
-				pieces[i].Batches, pieces[i].Corrupt = s.Block(ctx, e.Ref)
-				return pieces[i].Corrupt
-			})
+		if !batches && e.valid() {
+			continue
 		}
+
+		group.Go(func() error {
+			data, err := p.Block(reading, e.Ref)
+			if errors.Is(err, ErrCorrupt) {
+				pieces[i].Corrupt = err
+				return p.checkRoot(reading)
+			}
+			pieces[i].Batches = data
+			return err
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return nil, err
 	}
 
-	if err := group.Wait(); err != nil {
-		return pieces
+	if slices.ContainsFunc(pieces, func(piece Piece) bool { return piece.Corrupt != nil }) {
+		return pieces, nil
 	}
-	return joined(pieces)
+	return joined(pieces), nil
 }
 
 // joined makes one piece of consecutive ones, since a restore waits for a sync after each.

@@ -1,10 +1,10 @@
 package archive
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
@@ -55,36 +55,9 @@ func (p Piece) Whole() Piece {
 	return p
 }
 
-// Records visits a partition in order, from the block that has an offset on. It ends at an error of
-// visit or of the store. It reads the next pieces during a visit.
+// Records is Reader.Records for a caller that reads one partition at a time.
 func (p Point) Records(ctx context.Context, log Partition, from int64, visit func(Piece) error) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	pieces := make(chan Piece, 1)
-	var readErr, visitErr error
-	go func() {
-		defer close(pieces)
-		readErr = scan{p, from, true, func(piece Piece) error {
-			pieces <- piece
-			return ctx.Err()
-		}}.partition(ctx, log)
-	}()
-	for piece := range pieces {
-		if visitErr == nil {
-			visitErr = visit(piece)
-		}
-		if visitErr != nil {
-			cancel()
-		}
-	}
-	return cmp.Or(visitErr, readErr)
-}
-
-type scan struct {
-	Point
-	from    int64
-	batches bool // or else only the lists are read
-	visit   func(Piece) error
+	return p.NewReader().Records(ctx, log, from, visit)
 }
 
 // Children returns a page's chunks, or a chunk's blocks, as far as the extent reaches.
@@ -98,43 +71,16 @@ func (p Point) Children(ctx context.Context, e Extent) (list []Extent, err error
 	return list, nil
 }
 
-func (s scan) partition(ctx context.Context, log Partition) error {
-	s.from = max(s.from, log.Start)
-	if err := s.extents(ctx, log.Pages, listDepth); err != nil {
-		return err
+// lost returns the piece for an extent whose read has failed, if that proves damage and the root is still
+// there. In a directory that was unmounted every object is missing, and none is lost.
+func (p Point) lost(ctx context.Context, e Extent, cause error) ([]Piece, error) {
+	if !errors.Is(cause, ErrCorrupt) {
+		return nil, cause
 	}
-	return s.packed(ctx, log.packed)
-}
-
-func (s scan) extents(ctx context.Context, list []Extent, depth int) error {
-	list = From(list, s.from)
-	if depth == 0 {
-		return s.blocks(ctx, list, readBytes)
+	if err := p.checkRoot(ctx); err != nil {
+		return nil, err
 	}
-	for _, e := range list {
-		children, err := s.Children(ctx, e)
-		if err != nil {
-			err = s.failed(ctx, e, err)
-		} else {
-			err = s.extents(ctx, children, depth-1)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// failed reports an extent as lost if the root is still there. In a directory that was unmounted
-// every object is missing, and none is lost.
-func (s scan) failed(ctx context.Context, e Extent, err error) error {
-	if !errors.Is(err, ErrCorrupt) {
-		return err
-	}
-	if err := s.checkRoot(ctx); err != nil {
-		return err
-	}
-	return s.visit(Piece{Extent: e, Corrupt: err})
+	return []Piece{{Extent: e, Corrupt: cause}}, nil
 }
 
 // checkRoot looks for the point too, since a sweep deletes that before its objects.
@@ -147,39 +93,67 @@ func (p Point) checkRoot(ctx context.Context) error {
 	return nil
 }
 
-// fitting returns how many of the first blocks fit a size; at least one.
-func fitting(list []Extent, limit int64) int {
-	n := 1
-	for size := list[0].Size; n < len(list) && size+list[n].Size <= limit; n++ {
-		size += list[n].Size
+// runs splits blocks into runs of at most readBytes, and of at most so many blocks. A larger block is alone.
+func runs(list []Extent, mostBlocks int) iter.Seq[[]Extent] {
+	return func(yield func([]Extent) bool) {
+		for len(list) > 0 {
+			n, size := 1, list[0].Size
+			for n < min(len(list), mostBlocks) && size+list[n].Size <= readBytes {
+				size += list[n].Size
+				n++
+			}
+
+			if !yield(list[:n]) {
+				return
+			}
+			list = list[n:]
+		}
 	}
-	return n
 }
 
-func (s scan) blocks(ctx context.Context, list []Extent, limit int64) error {
-	for s.batches && len(list) > 0 {
-		n, size := fitting(list, limit), int64(0)
-		for _, e := range list[:n] {
-			size += e.Size
-		}
-		data, err := s.store.GetRange(ctx, s.path(list[0].Ref), list[0].Position, size)
-		for i, rest := 0, data; err == nil && i < n; i, rest = i+1, rest[list[i].Size:] {
-			if checksum(rest[:list[i].Size]) != list[i].CRC {
-				err = errChecksum
-			}
-		}
-		switch err = s.about(list[0].Ref, err); {
-		case err == nil:
-			err = s.visit(newPiece(list[:n], data))
-		case errors.Is(err, ErrCorrupt) && n > 1: // the other blocks may be sound
-			err = s.blocks(ctx, list[:n], 0)
-		default:
-			err = s.failed(ctx, list[0], err)
-		}
+func sizeOf(blocks []Extent) (size int64) {
+	for _, e := range blocks {
+		size += e.Size
+	}
+	return size
+}
+
+// readRun reads consecutive blocks of a chunk with one request. It returns one piece, or one for each
+// block if any is corrupt.
+func (p Point) readRun(ctx context.Context, blocks []Extent) ([]Piece, error) {
+	first := blocks[0]
+	data, err := p.store.GetRange(ctx, p.path(first.Ref), first.Position, sizeOf(blocks))
+	if err == nil {
+		err = checkBlocks(blocks, data)
+	}
+	if err == nil {
+		return []Piece{newPiece(blocks, data)}, nil
+	}
+
+	err = p.about(first.Ref, err)
+	if len(blocks) == 1 || !errors.Is(err, ErrCorrupt) {
+		return p.lost(ctx, first, err)
+	}
+
+	// The other blocks may be sound.
+	var pieces []Piece
+	for block := range slices.Chunk(blocks, 1) {
+		piece, err := p.readRun(ctx, block)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		list = list[n:]
+		pieces = append(pieces, piece...)
+	}
+	return pieces, nil
+}
+
+// checkBlocks compares the data of consecutive blocks with their checksums.
+func checkBlocks(blocks []Extent, data []byte) error {
+	for _, e := range blocks {
+		if checksum(data[:e.Size]) != e.CRC {
+			return errChecksum
+		}
+		data = data[e.Size:]
 	}
 	return nil
 }
@@ -230,8 +204,11 @@ func (g Gap) String() string {
 // Verify returns what a restore could not read. Unless full is set, it reads of each chunk only the
 // footer, which shows that the chunk is there in its whole length.
 func (s *Snapshot) Verify(ctx context.Context, full bool) ([]Gap, error) {
+	reader := s.NewReader()
+	reader.batches = full
+
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(8)
+	group.SetLimit(ParallelPartitions)
 	found := make([][][]Gap, len(s.Topics))
 	for i, t := range s.Topics {
 		found[i] = make([][]Gap, len(t.Partitions))
@@ -242,7 +219,7 @@ func (s *Snapshot) Verify(ctx context.Context, full bool) ([]Gap, error) {
 				}
 				return nil
 			}
-			group.Go(func() error { return scan{s.Point, 0, full, note}.partition(ctx, log) })
+			group.Go(func() error { return reader.Records(ctx, log, 0, note) })
 		}
 	}
 	err := group.Wait()

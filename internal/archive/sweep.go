@@ -161,7 +161,11 @@ func (p Point) deleteObjects(ctx context.Context, names []string) error {
 	if err := p.Check(ctx); err != nil {
 		return err
 	}
+	return p.deleteAll(ctx, names)
+}
 
+// deleteAll deletes objects under data/, several at a time.
+func (p Point) deleteAll(ctx context.Context, names []string) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(parallelReads)
 	for _, name := range names {

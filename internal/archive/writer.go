@@ -114,15 +114,13 @@ func (w *Writer) Abort(ctx context.Context) error {
 
 	dir := w.base.Cluster + "/data/"
 	return w.base.store.ListPages(ctx, dir, func(page []store.Entry) error {
+		var own []string
 		for _, e := range page {
-			if !strings.HasPrefix(e.Name, w.run) {
-				continue
-			}
-			if err := w.base.store.Delete(ctx, dir+e.Name); err != nil {
-				return err
+			if strings.HasPrefix(e.Name, w.run) {
+				own = append(own, e.Name)
 			}
 		}
-		return nil
+		return w.base.deleteAll(ctx, own)
 	})
 }
 

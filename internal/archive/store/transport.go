@@ -43,10 +43,18 @@ func newBucketTransport(a address, keys *credentials.Credentials, next http.Roun
 	return t, nil
 }
 
+// idleConnections is more than the requests that a broker or a restore has in flight. A connection that
+// finds no place among the idle ones is closed, and the next request pays for a handshake.
+const idleConnections = 128
+
 func (w words) newNetworkTransport(caFile string) (*http.Transport, error) {
 	transport, err := minio.DefaultTransport(true)
-	if err != nil || caFile == "" {
-		return transport, err
+	if err != nil {
+		return nil, err
+	}
+	transport.MaxIdleConnsPerHost = idleConnections
+	if caFile == "" {
+		return transport, nil
 	}
 
 	text, err := readAtStart(caFile)

@@ -49,7 +49,7 @@ func (s *saver) saveTopics(ctx context.Context, known topicSet, names []string) 
 		}
 	}
 
-	if err := runAll(ctx, jobs); err != nil {
+	if err := runAll(ctx, transfer.Parallel, jobs); err != nil {
 		return nil, err
 	}
 	return slices.DeleteFunc(all, func(t archive.Topic) bool { return s.deleted.has(t.Name) }), nil

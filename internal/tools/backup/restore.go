@@ -7,6 +7,8 @@ import (
 	"maps"
 	"sync"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/ops"
@@ -145,29 +147,41 @@ func (r *Restore) createTopics(ctx context.Context, validate bool) error {
 		}
 		jobs = append(jobs, func(ctx context.Context) error { return r.cluster.CreateCopy(ctx, spec, validate) })
 	}
-	return runAll(ctx, jobs)
+	return runAll(ctx, transfer.Parallel, jobs)
 }
 
 // restoreRecords imports all partitions. The schedules come last, since an unfinished restore can be
 // promoted: a record that a schedule shows as delivered is then in its topic.
 func (r *Restore) restoreRecords(ctx context.Context, work *transfer.Work) error {
 	schedules, others := archive.SplitSchedules(r.Topics, (*RestoredTopic).isSchedule)
-	first := r.importJobs(others, work)
-	last := r.importJobs(schedules, work)
+	limits := importLimits{reader: r.Point.NewReader(), writing: semaphore.NewWeighted(writeBytes)}
+	first := r.importJobs(others, limits, work)
+	last := r.importJobs(schedules, limits, work)
 
-	if err := runAll(ctx, first); err != nil {
+	if err := runAll(ctx, archive.ParallelPartitions, first); err != nil {
 		return err
 	}
-	return runAll(ctx, last)
+	return runAll(ctx, archive.ParallelPartitions, last)
+}
+
+// writeBytes bounds the batches on their way to the target. Each is copied twice here, and takes as much of
+// a broker's memory for requests.
+const writeBytes = 16 << 20
+
+// importLimits bounds the memory of all partitions together, so that many small ones can go side by side.
+type importLimits struct {
+	reader  *archive.Reader
+	writing *semaphore.Weighted // of writeBytes
 }
 
 // importJobs adds the topics' offsets to the work, and returns a job for each partition.
-func (r *Restore) importJobs(topics []*RestoredTopic, work *transfer.Work) (jobs []job) {
+func (r *Restore) importJobs(topics []*RestoredTopic, limits importLimits, work *transfer.Work) (jobs []job) {
 	for _, t := range topics {
 		for i, log := range t.saved.Partitions {
 			p := partition{Topic: t.Name, Index: int32(i)}
 			restorer := &partitionRestorer{
 				restore: r,
+				limits:  limits,
 				topic:   t.ref(),
 				log:     log,
 				to:      copier.Importer{Client: r.cluster.Kgo(), Partition: p, Source: t.CopyOf, Start: r.starts[p]},
@@ -182,6 +196,7 @@ func (r *Restore) importJobs(topics []*RestoredTopic, work *transfer.Work) (jobs
 // partitionRestorer imports one partition of the backup.
 type partitionRestorer struct {
 	restore *Restore
+	limits  importLimits
 	topic   topicRef
 	log     archive.Partition
 	to      copier.Importer
@@ -206,7 +221,7 @@ func (p *partitionRestorer) importRest(ctx context.Context) error {
 		return err
 	}
 
-	return p.restore.Point.Records(ctx, p.log, p.to.End, func(piece archive.Piece) error {
+	return p.limits.reader.Records(ctx, p.log, p.to.End, func(piece archive.Piece) error {
 		var err error
 		if piece.Corrupt == nil {
 			err = p.write(ctx, copier.PageOf(piece))
@@ -221,6 +236,13 @@ func (p *partitionRestorer) importRest(ctx context.Context) error {
 }
 
 func (p *partitionRestorer) write(ctx context.Context, page copier.Page) error {
+	if size := min(int64(len(page.Batches)), writeBytes); size > 0 {
+		if err := p.limits.writing.Acquire(ctx, size); err != nil {
+			return err
+		}
+		defer p.limits.writing.Release(size)
+	}
+
 	err := p.restore.persist(ctx, p.topic, "write "+p.to.Partition.String(), func(ctx context.Context) error { return p.to.Write(ctx, page) })
 	p.reached(p.to.End)
 	return err

@@ -61,7 +61,7 @@ func (p *planner) planLayouts(ctx context.Context) error {
 			return nil
 		})
 	}
-	if err := runAll(ctx, jobs); err != nil {
+	if err := runAll(ctx, transfer.Parallel, jobs); err != nil {
 		return err
 	}
 

@@ -69,6 +69,8 @@ type planner struct {
 	canTier  bool              // the target takes tiered topics as such
 	raised   bool              // an earlier run has left a start above the planned one
 	plan     *Restore
+	// skipped has what Since leaves out of each partition, by the topic's name in the backup.
+	skipped map[string][]archive.Extent
 
 	defaultRetention transfer.DefaultRetention
 }

@@ -44,6 +44,10 @@ type topicChoice struct {
 
 // planTopics fills in the topics. It fails unless the target would take all of them.
 func (p *planner) planTopics(ctx context.Context) error {
+	if err := p.findSkipped(ctx); err != nil {
+		return err
+	}
+
 	choice := topicChoice{owners: map[string]bool{}}
 	for _, saved := range p.snapshot.Topics {
 		if !p.takes(saved.Name) {
@@ -100,9 +104,7 @@ func (p *planner) planTopic(ctx context.Context, saved archive.Topic, choice *to
 	if err != nil {
 		return err
 	}
-	if err := p.planPartitions(ctx, t); err != nil {
-		return err
-	}
+	p.planPartitions(t)
 	p.plan.Topics = append(p.plan.Topics, t)
 	choice.planned = append(choice.planned, saved.Name)
 
@@ -176,16 +178,39 @@ func (p *planner) planSchedule(t *RestoredTopic, savedName string) {
 		"to go on, run: millrace schedule enable %[1]s", owner)
 }
 
+// findSkipped finds what Since skips in the selected topics. Each partition takes requests to the store.
+func (p *planner) findSkipped(ctx context.Context) error {
+	if p.options.Since.IsZero() {
+		return nil
+	}
+
+	p.skipped = map[string][]archive.Extent{}
+	var jobs []job
+	for _, saved := range p.snapshot.Topics {
+		settings := transfer.Listed{Values: saved.Settings}
+		if !p.takes(saved.Name) || settings.HasPolicy("compact") {
+			continue
+		}
+
+		skipped := make([]archive.Extent, len(saved.Partitions))
+		p.skipped[saved.Name] = skipped
+		for i, log := range saved.Partitions {
+			jobs = append(jobs, func(ctx context.Context) (err error) {
+				skipped[i], err = p.plan.Point.Before(ctx, log, p.options.Since)
+				return err
+			})
+		}
+	}
+	return runAll(ctx, archive.ParallelPartitions, jobs)
+}
+
 // planPartitions sets the starts and ends of a topic's partitions, and takes off what Since skips.
-func (p *planner) planPartitions(ctx context.Context, t *RestoredTopic) error {
-	skipsOlder := !p.options.Since.IsZero() && !t.original.HasPolicy("compact")
+func (p *planner) planPartitions(t *RestoredTopic) {
+	skipped, skipsOlder := p.skipped[t.saved.Name]
 	for i, log := range t.saved.Partitions {
 		start := log.Start
 		if skipsOlder {
-			older, err := p.plan.Point.Before(ctx, log, p.options.Since)
-			if err != nil {
-				return err
-			}
+			older := skipped[i]
 			start = older.End
 			t.Records -= older.Records
 			t.Bytes -= older.Bytes
@@ -196,7 +221,6 @@ func (p *planner) planPartitions(ctx context.Context, t *RestoredTopic) error {
 		p.plan.ends[at] = log.End
 		t.Lag += log.End - start
 	}
-	return nil
 }
 
 // resume plans to go on with a topic that an earlier run has created. It takes the starts from the

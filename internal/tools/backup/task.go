@@ -110,10 +110,10 @@ func (t task) persist(ctx context.Context, topic topicRef, what string, step fun
 // job is the work on one topic or partition.
 type job func(context.Context) error
 
-// runAll runs a few jobs at a time, up to the first error.
-func runAll(ctx context.Context, jobs []job) error {
+// runAll runs up to so many jobs at a time, up to the first error.
+func runAll(ctx context.Context, atOnce int, jobs []job) error {
 	group, running := errgroup.WithContext(ctx)
-	group.SetLimit(transfer.Parallel)
+	group.SetLimit(atOnce)
 	for _, j := range jobs {
 		if running.Err() == nil {
 			group.Go(func() error { return j(running) })
