@@ -2,12 +2,14 @@ package api
 
 import (
 	"context"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/apierror"
 	"github.com/millrace/millrace/server/internal/routing"
@@ -36,9 +38,13 @@ const (
 	earliestPendingOffset = -6
 )
 
-// searchSlots bounds the timestamp lookups in flight on a broker. Each holds a batch and a decoder,
-// which is megabytes for a request of a few bytes, and thousands of connections may ask at once.
-const searchSlots = 8
+const (
+	// searchSlots bounds the timestamp lookups that read records on a broker, since thousands of
+	// connections may ask at once.
+	searchSlots = 8
+	// archiveSearchSlots bounds those that may wait for the archive, which costs little but a goroutine.
+	archiveSearchSlots = 128
+)
 
 // timestampSince maps each special timestamp to the version that introduced it.
 var timestampSince = map[int64]int16{latestOffset: 0, earliestOffset: 0, maxTimestampOffset: 7, earliestLocalOffset: 8,
@@ -49,7 +55,17 @@ type logHandlers struct {
 	router   *routing.Router
 	configs  *configs.Live
 	writes   *writeChecker
-	searches chan struct{} // semaphore of searchSlots timestamp lookups
+	searches routing.SearchSlots
+	// archiveSearches is a semaphore of archiveSearchSlots.
+	archiveSearches chan struct{}
+}
+
+func newLogHandlers(router *routing.Router, live *configs.Live, writes *writeChecker) *logHandlers {
+	return &logHandlers{
+		router: router, configs: live, writes: writes,
+		searches:        make(routing.SearchSlots, searchSlots),
+		archiveSearches: make(chan struct{}, archiveSearchSlots),
+	}
 }
 
 func (h *logHandlers) listOffsets(ctx context.Context, r *request) (kmsg.Response, error) {
@@ -66,11 +82,11 @@ func (h *logHandlers) listOffsets(ctx context.Context, r *request) (kmsg.Respons
 			times[namedPartition{body.Topics[i].Topic, p.Partition}]++
 		}
 	}
-	var reads []routing.LeaderRead
+	var lookups []offsetLookup
 	for i := range body.Topics {
 		want, t := &body.Topics[i], kmsg.NewListOffsetsResponseTopic()
 		t.Topic = want.Topic
-		t.Partitions = make([]kmsg.ListOffsetsResponseTopicPartition, 0, len(want.Partitions)) // reads point into it
+		t.Partitions = make([]kmsg.ListOffsetsResponseTopicPartition, 0, len(want.Partitions)) // lookups point into it
 		for j := range want.Partitions {
 			key := namedPartition{t.Topic, want.Partitions[j].Partition}
 			count := times[key]
@@ -85,16 +101,18 @@ func (h *logHandlers) listOffsets(ctx context.Context, r *request) (kmsg.Respons
 				sp.ErrorCode = kerr.InvalidRequest.Code
 				continue
 			}
-			c, failure := h.listOffset(ctx, r, t.Topic, &want.Partitions[j], sp)
+			lookup, failure := h.newLookup(ctx, r, t.Topic, &want.Partitions[j], sp)
 			if failure != nil {
 				sp.ErrorCode = failure.Code
 				continue
 			}
-			reads = append(reads, c)
+			lookups = append(lookups, lookup)
 		}
 		resp.Topics[i] = t
 	}
-	routing.ConfirmAll(ctx, reads)
+
+	h.answerAll(ctx, lookups)
+	routing.ConfirmAll(ctx, answered(lookups))
 	return resp, nil
 }
 
@@ -104,66 +122,132 @@ func noOffset(sp *kmsg.ListOffsetsResponseTopicPartition, number int32) {
 	sp.Partition, sp.Timestamp, sp.Offset, sp.LeaderEpoch = number, -1, -1, -1
 }
 
-// listOffset fills in the response for one partition. The caller must confirm the returned read.
-func (h *logHandlers) listOffset(ctx context.Context, r *request, topic string, want *kmsg.ListOffsetsRequestTopicPartition, sp *kmsg.ListOffsetsResponseTopicPartition) (routing.LeaderRead, *apierror.Error) {
+// offsetLookup is a partition of a request that this broker may answer, since it was its ready leader.
+type offsetLookup struct {
+	want      *kmsg.ListOffsetsRequestTopicPartition
+	response  *kmsg.ListOffsetsResponseTopicPartition
+	version   int16
+	committed bool
+
+	topic   *metadata.Topic
+	replica routing.Partition
+	records routing.Log
+	term    segment.Term
+}
+
+// mayWaitForArchive reports whether the lookup searches a log of which some records have left the disk.
+func (l *offsetLookup) mayWaitForArchive() bool {
+	isSearch := l.want.Timestamp >= 0 || l.want.Timestamp == maxTimestampOffset
+	return isSearch && l.records.StartOffset() < routing.LocalStart(l.records)
+}
+
+// fail replaces the lookup's response with an error.
+func (l *offsetLookup) fail(code int16) {
+	noOffset(l.response, l.want.Partition)
+	l.response.ErrorCode = code
+}
+
+// newLookup checks that this broker can answer for one partition.
+func (h *logHandlers) newLookup(ctx context.Context, r *request, topic string, want *kmsg.ListOffsetsRequestTopicPartition, sp *kmsg.ListOffsetsResponseTopicPartition) (offsetLookup, *apierror.Error) {
 	body := r.Body.(*kmsg.ListOffsetsRequest)
 	if since, known := timestampSince[want.Timestamp]; want.Timestamp < 0 && (!known || body.Version < since) {
-		return routing.LeaderRead{}, apierror.New(kerr.UnsupportedVersion, "")
+		return offsetLookup{}, apierror.New(kerr.UnsupportedVersion, "")
 	}
 	committed, failure := routing.ReadsCommitted(body.IsolationLevel)
 	if failure != nil {
-		return routing.LeaderRead{}, failure
+		return offsetLookup{}, failure
 	}
 
 	t, failure := routing.FindTopic(h.router.View(), routing.TopicRef{Name: topic})
 	if failure != nil {
-		return routing.LeaderRead{}, failure
+		return offsetLookup{}, failure
 	}
 	p, l, failure := h.router.Leading(t, want.Partition, want.CurrentLeaderEpoch)
 	if failure != nil {
 		h.router.NoteFailure(r.client.Session, t.ID, want.Partition, failure.Code)
-		return routing.LeaderRead{}, failure
+		return offsetLookup{}, failure
 	}
 
 	wantsList := body.Version == 0 && want.MaxNumOffsets > 1
 	needsStart := want.Timestamp != latestOffset || wantsList
 	l.Ready = l.Ready && (!needsStart || routing.KnowsStart(ctx, p.Log(), l.Term, true))
 	if !l.Ready && body.Version < 5 { // its clients do not know the other code (KIP-207)
-		return routing.LeaderRead{}, apierror.New(kerr.LeaderNotAvailable, "")
+		return offsetLookup{}, apierror.New(kerr.LeaderNotAvailable, "")
 	}
 	if !l.Ready {
-		return routing.LeaderRead{}, apierror.New(kerr.OffsetNotAvailable, "")
+		return offsetLookup{}, apierror.New(kerr.OffsetNotAvailable, "")
 	}
 
-	records := p.Log()
+	return offsetLookup{
+		want: want, response: sp, version: body.Version, committed: committed,
+		topic: t, replica: p, records: p.Log(), term: l.Term,
+	}, nil
+}
+
+// answerAll fills in the responses. Searches in the archive run side by side, since each waits for
+// several requests to the store.
+func (h *logHandlers) answerAll(ctx context.Context, lookups []offsetLookup) {
+	var searches sync.WaitGroup
+	defer searches.Wait()
+
+	for i := range lookups {
+		lookup := &lookups[i]
+		if !lookup.mayWaitForArchive() {
+			h.answer(ctx, lookup)
+			continue
+		}
+
+		select {
+		case h.archiveSearches <- struct{}{}:
+			searches.Go(func() {
+				defer func() { <-h.archiveSearches }()
+				h.answer(ctx, lookup)
+			})
+		case <-ctx.Done():
+			lookup.fail(kerr.RequestTimedOut.Code)
+		}
+	}
+}
+
+// answer fills in the response for one partition. The caller must confirm the leadership afterwards.
+func (h *logHandlers) answer(ctx context.Context, l *offsetLookup) {
+	records, sp := l.records, l.response
 	end, stable := records.Watermarks()
-	if committed {
+	if l.committed {
 		end = stable
 	}
-	offset, timestamp, failure := h.findOffset(ctx, records, want.Timestamp, end)
+	offset, timestamp, failure := h.findOffset(ctx, records, l.want.Timestamp, end)
 	if failure != nil {
-		return routing.LeaderRead{}, failure
+		l.fail(failure.Code)
+		return
 	}
+
 	sp.Offset, sp.Timestamp = int64(offset), timestamp
-	if body.Version == 0 {
-		sp.OldStyleOffsets = offsetList(offset, records.StartOffset(), end, want.MaxNumOffsets)
+	if l.version == 0 {
+		sp.OldStyleOffsets = offsetList(offset, records.StartOffset(), end, l.want.MaxNumOffsets)
 	}
 	if offset >= 0 {
-		sp.LeaderEpoch = int32(l.Term)
+		sp.LeaderEpoch = int32(l.term)
 		if written, ok := records.TermAt(offset); ok {
 			sp.LeaderEpoch = int32(written)
 		}
 	}
-	h.addRecordTimes(ctx, routing.LocalLog(records), want, sp)
-	if tags.Has(&want.UnknownTags, tags.WriteCheck) {
-		sp.UnknownTags.Set(tags.WriteCheck, h.writes.partition(t, want.Partition, p).Encode())
-	}
 
-	withdraw := func(code int16) {
-		noOffset(sp, want.Partition)
-		sp.ErrorCode = code
+	h.addRecordTimes(ctx, routing.LocalLog(records), l.want, sp)
+	if tags.Has(&l.want.UnknownTags, tags.WriteCheck) {
+		sp.UnknownTags.Set(tags.WriteCheck, h.writes.partition(l.topic, l.want.Partition, l.replica).Encode())
 	}
-	return routing.LeaderRead{Partition: p, Term: l.Term, Withdraw: withdraw}, nil
+}
+
+// answered returns the reads of the lookups that have not failed.
+func answered(lookups []offsetLookup) []routing.LeaderRead {
+	var reads []routing.LeaderRead
+	for i := range lookups {
+		if l := &lookups[i]; l.response.ErrorCode == 0 {
+			reads = append(reads, routing.LeaderRead{Partition: l.replica, Term: l.term, Withdraw: l.fail})
+		}
+	}
+	return reads
 }
 
 // offsetList returns the response of version 0: at most limit offsets, in descending order, from which
@@ -202,19 +286,18 @@ func (h *logHandlers) findOffset(ctx context.Context, records routing.Log, times
 		}
 		return -1, -1, nil
 	}
-	select {
-	case h.searches <- struct{}{}:
-		defer func() { <-h.searches }()
-	case <-ctx.Done():
-		return -1, -1, apierror.New(kerr.RequestTimedOut, "")
-	}
-	search := records.MaxTimestamp
+
+	searcher := h.searches.Searcher(ctx, records)
+	search := searcher.MaxTimestamp
 	if timestamp != maxTimestampOffset {
 		search = func(limit segment.Offset) (segment.Offset, int64, bool, error) {
-			return records.OffsetForTime(timestamp, limit)
+			return searcher.OffsetForTime(timestamp, limit)
 		}
 	}
 	offset, found, ok, err := search(end)
+	if err != nil && ctx.Err() != nil {
+		return -1, -1, apierror.New(kerr.RequestTimedOut, "")
+	}
 	if err != nil {
 		return -1, -1, apierror.FromRead(err)
 	}

@@ -180,7 +180,7 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 			StoredKeyForms: stored.latestForms})},
 		fetch:        fetchHandler{fetch.New(reading)},
 		share:        shareHandlers{d.share},
-		logs:         &logHandlers{router: router, configs: live, writes: writes, searches: make(chan struct{}, searchSlots)},
+		logs:         newLogHandlers(router, live, writes),
 		metadata:     &metadataHandlers{meta: meta, router: router, configs: live, writes: writes, creator: creator, logger: logger},
 		groups:       d.groups,
 		topics:       &topicHandlers{meta: meta, router: router, configs: live, creator: creator, archive: deps.Archive},

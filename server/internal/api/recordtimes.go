@@ -49,12 +49,10 @@ func (h *logHandlers) addRecordTimes(ctx context.Context, records routing.Log, w
 		return
 	}
 
-	select {
-	case h.searches <- struct{}{}:
-		defer func() { <-h.searches }()
-	case <-ctx.Done():
+	if h.searches.Acquire(ctx) != nil {
 		return
 	}
+	defer h.searches.Release()
 	sp.UnknownTags.Set(tags.RecordTimes, tags.EncodeNumbers(recordTimes(ctx, records, offsets)))
 }
 

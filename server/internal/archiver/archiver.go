@@ -37,6 +37,7 @@ import (
 	"github.com/millrace/millrace/server/internal/groups"
 	"github.com/millrace/millrace/server/internal/logging"
 	"github.com/millrace/millrace/server/internal/relay"
+	"github.com/millrace/millrace/server/internal/routing"
 )
 
 // Deps is what an Archiver needs of its broker.
@@ -111,6 +112,7 @@ type Archiver struct {
 	monitor    *monitor
 	downloads  *downloads
 	terms      *terms
+	searches   routing.SearchSlots // see ownSearches
 
 	readFailure atomic.Pointer[readFailure]
 }
@@ -129,6 +131,7 @@ func (a *Archiver) Attach(stopping context.Context, deps Deps) {
 	a.cleaners = newCleanerLimits()
 	a.downloads = newDownloads(b)
 	a.terms = newTerms(b)
+	a.searches = make(routing.SearchSlots, ownSearches)
 
 	u := &uploader{broker: b, catalog: a.catalog, cleaners: a.cleaners, clock: b.Host.SteadyClock(), busy: make(chan struct{}, 1)}
 	a.controller = &controller{broker: b, catalog: a.catalog, clock: u.clock, turn: make(chan struct{}, 1), wake: make(chan struct{}, 1),

@@ -54,6 +54,8 @@ type cache[T any] struct {
 	released  list.List // of the others that have ended, least recently used first
 	used      int64
 	heldBytes int64 // the size of all items that are not released, the loading ones too
+	// progress is when a download has last ended, or has waited for nothing but memory.
+	progress time.Time
 }
 
 type itemState int
@@ -155,6 +157,12 @@ func (c *cache[T]) has(key cacheKey) bool {
 	return c.items[key] != nil
 }
 
+func (c *cache[T]) sinceProgress() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return time.Since(c.progress)
+}
+
 // findOrStart returns the item of a key. If there is none it starts the download, or returns
 // routing.ErrLoading if mayStart rejects the item's size.
 func (c *cache[T]) findOrStart(key cacheKey, size int64, load loader[T], mayStart func(size int64) bool) (*item[T], error) {
@@ -251,6 +259,7 @@ func (c *cache[T]) endDownload(it *item[T], value T, err error) map[waiter]bool 
 	it.err = err
 	it.at = time.Now()
 	c.setState(it, unread)
+	c.progress = it.at
 
 	waiters := it.waiters
 	it.waiters = nil
@@ -265,6 +274,10 @@ func (c *cache[T]) reserve(size int64) bool {
 	for c.used+size > c.capacity {
 		victim := c.nextToEvict()
 		if victim == nil {
+			if len(c.slots) == 0 {
+				// No request is in flight, so the store is not what readers wait for.
+				c.progress = time.Now()
+			}
 			return false
 		}
 		c.remove(victim)

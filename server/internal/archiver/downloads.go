@@ -28,6 +28,11 @@ func (d *downloads) wait() {
 	d.lists.wait()
 }
 
+// sinceProgress returns how long neither cache has made progress.
+func (d *downloads) sinceProgress() time.Duration {
+	return min(d.blocks.sinceProgress(), d.lists.sinceProgress())
+}
+
 // block returns the batches of a block, as cache.get does.
 func (d *downloads) block(p *published, e archive.Extent, w waiter) ([]byte, error) {
 	return d.blocks.get(keyOf(e), e.Size, w, d.blockLoader(p, e))

@@ -18,7 +18,7 @@ func (u *upload) askReaders(ctx context.Context, jobs []*job) {
 	expiries := make([]replication.Expiry, len(jobs))
 
 	var lookups errgroup.Group
-	lookups.SetLimit(parallelUploads)
+	lookups.SetLimit(parallelDownloads)
 	for i, j := range jobs {
 		if j.policy.ReaderWait > 0 && j.topic.Tiered() && j.entry.State() != archive.AwaitingCopy {
 			lookups.Go(func() error {

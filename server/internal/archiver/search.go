@@ -13,28 +13,69 @@ import (
 	"github.com/millrace/millrace/server/internal/routing"
 )
 
-// searchTimeout is shorter than readTimeout, since a search holds one of the broker's few slots.
-const searchTimeout = 5 * time.Second
+const (
+	// searchTimeout is how long a search waits while no download makes progress. It is shorter than
+	// readTimeout, so that a client hears of a failing store before it gives its request up.
+	searchTimeout = 5 * time.Second
+	// ownSearches is the number of slots for the broker's own searches: those of queues and of the lag.
+	ownSearches = 4
+)
+
+// searcher searches a tieredLog. See routing.TieredLog.Searcher.
+type searcher struct {
+	log   *tieredLog
+	ctx   context.Context
+	slots routing.SearchSlots
+}
+
+// Searcher implements routing.TieredLog.
+func (l *tieredLog) Searcher(ctx context.Context, slots routing.SearchSlots) routing.Searcher {
+	return searcher{log: l, ctx: ctx, slots: slots}
+}
+
+// OffsetForTime implements routing.Log.
+func (l *tieredLog) OffsetForTime(from int64, limit segment.Offset) (segment.Offset, int64, bool, error) {
+	return l.Searcher(l.a.stopping, l.a.searches).OffsetForTime(from, limit)
+}
+
+// MaxTimestamp implements routing.Log.
+func (l *tieredLog) MaxTimestamp(limit segment.Offset) (segment.Offset, int64, bool, error) {
+	return l.Searcher(l.a.stopping, l.a.searches).MaxTimestamp(limit)
+}
 
 // search looks for timestamps among a partition's offsets that only the archive has.
 type search struct {
 	*tieredLog
 	ctx        context.Context
+	slots      routing.SearchSlots
 	point      *published
 	start, end int64
 	// from is the least timestamp of interest.
 	from int64
 }
 
-// loaded repeats a look into the cache until its download has ended.
+func (r searcher) newSearch(from int64, start, end segment.Offset) *search {
+	return &search{tieredLog: r.log, ctx: r.ctx, slots: r.slots, start: int64(start), end: int64(end), from: from}
+}
+
+// loaded repeats a look into the cache until its download has ended. It gives up on a store that is
+// silent, but not on one that is busy with the downloads of other partitions.
 func loaded[T any](s *search, get func() (T, error)) (T, error) {
 	woken := make(chan struct{}, 1)
 	defer s.Subscribe(woken)()
-	for {
-		if value, err := get(); err != routing.ErrLoading || !await(s.ctx, woken, time.Second) {
-			return value, err
+	ctx, cancel := s.a.bounded(s.ctx, readTimeout)
+	defer cancel()
+
+	value, err := get()
+	began := time.Now()
+	for err == routing.ErrLoading {
+		silence := min(time.Since(began), s.a.downloads.sinceProgress())
+		if silence >= searchTimeout || !await(ctx, woken, time.Second) {
+			break
 		}
+		value, err = get()
 	}
+	return value, err
 }
 
 // visitor gets records until it returns false. whole may take an extent by its largest timestamp.
@@ -75,7 +116,7 @@ func (s *search) visit(extents []archive.Extent, depth int, v visitor) (done boo
 		case v.whole != nil && e.Start >= s.start && e.End <= s.end:
 			v.whole(e)
 		case depth == 0:
-			done, err = s.visitBlock(e, v)
+			done, err = loaded(s, func() (bool, error) { return s.visitBlock(e, v) })
 		default:
 			if extents, err = loaded(s, func() ([]archive.Extent, error) { return s.a.downloads.list(s.point, e, s.Log) }); err == nil {
 				done, err = s.visit(extents, depth-1, v)
@@ -88,8 +129,16 @@ func (s *search) visit(extents []archive.Extent, depth int, v visitor) (done boo
 	return done, err
 }
 
+// visitBlock visits the records of a block, or returns routing.ErrLoading. It takes the block only once it
+// has a slot, since the cache does not count what it has evicted.
 func (s *search) visitBlock(e archive.Extent, v visitor) (done bool, err error) {
-	data, err := loaded(s, func() ([]byte, error) { return s.a.downloads.block(s.point, e, s.Log) })
+	// The search's own time limit is for the store, so a block in the cache is visited even after that.
+	if s.slots.Acquire(s.a.stopping) != nil {
+		return false, log.ErrClosed
+	}
+	defer s.slots.Release()
+
+	data, err := s.a.downloads.block(s.point, e, s.Log)
 	for len(data) > 0 && !done && err == nil {
 		h, fault := segment.DecodeHeader(data)
 		if fault != nil || h.FrameSize() > len(data) {
@@ -107,49 +156,56 @@ func (s *search) visitBlock(e archive.Extent, v visitor) (done bool, err error) 
 }
 
 // first returns the first archived record of a range whose timestamp is at least from.
-func (l *tieredLog) first(ctx context.Context, from int64, start, end segment.Offset) (offset segment.Offset, timestamp int64, found bool, err error) {
-	s := &search{tieredLog: l, ctx: ctx, start: int64(start), end: int64(end), from: from}
-	err = s.run(visitor{record: func(o segment.Offset, t int64) bool {
+func (r searcher) first(from int64, start, end segment.Offset) (offset segment.Offset, timestamp int64, found bool, err error) {
+	err = r.newSearch(from, start, end).run(visitor{record: func(o segment.Offset, t int64) bool {
 		offset, timestamp, found = o, t, true
 		return false
 	}})
 	return offset, timestamp, found, err
 }
 
-// OffsetForTime implements routing.Log. It searches the local log first, so that it misses nothing
+func (r searcher) local() routing.Searcher { return r.slots.Searcher(r.ctx, r.log.Log) }
+
+// OffsetForTime implements routing.Searcher. It searches the local log first, so that it misses nothing
 // that leaves the disk meanwhile.
-func (l *tieredLog) OffsetForTime(from int64, limit segment.Offset) (segment.Offset, int64, bool, error) {
-	offset, timestamp, found, err := l.Log.OffsetForTime(from, limit)
-	ctx, cancel := context.WithTimeout(l.a.stopping, searchTimeout)
-	defer cancel()
-	end := min(limit, l.LocalStart())
-	if offset, timestamp, found, err := l.first(ctx, from, l.StartOffset(), end); found || err != nil {
+func (r searcher) OffsetForTime(from int64, limit segment.Offset) (segment.Offset, int64, bool, error) {
+	offset, timestamp, found, err := r.local().OffsetForTime(from, limit)
+
+	end := min(limit, r.log.LocalStart())
+	if offset, timestamp, found, err := r.first(from, r.log.StartOffset(), end); found || err != nil {
 		return offset, timestamp, found, err
 	}
 	return offset, timestamp, found, err
 }
 
-// MaxTimestamp implements routing.Log.
-func (l *tieredLog) MaxTimestamp(limit segment.Offset) (segment.Offset, int64, bool, error) {
-	offset, timestamp, found, err := l.Log.MaxTimestamp(limit)
-	ctx, cancel := context.WithTimeout(l.a.stopping, searchTimeout)
-	defer cancel()
-	s := &search{tieredLog: l, ctx: ctx, end: int64(min(limit, l.LocalStart())), start: int64(l.StartOffset()), from: timestamp}
-	err = cmp.Or(err, s.run(visitor{whole: func(e archive.Extent) { s.from = e.MaxTimestamp }, record: func(_ segment.Offset, t int64) bool {
+// MaxTimestamp implements routing.Searcher.
+func (r searcher) MaxTimestamp(limit segment.Offset) (segment.Offset, int64, bool, error) {
+	offset, timestamp, found, err := r.local().MaxTimestamp(limit)
+	if err != nil {
+		return 0, 0, false, err
+	}
+
+	end := min(limit, r.log.LocalStart())
+	start := r.log.StartOffset()
+	s := r.newSearch(timestamp, start, end)
+	err = s.run(visitor{whole: func(e archive.Extent) { s.from = e.MaxTimestamp }, record: func(_ segment.Offset, t int64) bool {
 		s.from = t
 		return true
-	}}))
-	if err == nil {
-		if offset, timestamp, found, err := l.first(ctx, s.from, segment.Offset(s.start), segment.Offset(s.end)); found || err != nil {
-			return offset, timestamp, found, err
-		}
+	}})
+	if err != nil {
+		return 0, 0, false, err
 	}
-	return offset, timestamp, found, err
+
+	if offset, timestamp, found, err := r.first(s.from, start, end); found || err != nil {
+		return offset, timestamp, found, err
+	}
+	return offset, timestamp, found, nil
 }
 
 // TimestampAt implements replication.Archive.
 func (a *Archiver) TimestampAt(ctx context.Context, id replication.GroupID, l *log.Log, offset segment.Offset) int64 {
-	if _, timestamp, found, _ := (&tieredLog{l, a, id}).first(ctx, 0, offset, l.StartOffset()); found {
+	r := searcher{log: &tieredLog{l, a, id}, ctx: ctx, slots: a.searches}
+	if _, timestamp, found, _ := r.first(0, offset, l.StartOffset()); found {
 		return timestamp
 	}
 	return -1

@@ -99,8 +99,7 @@ type Log interface {
 	ProducerEpoch(producer int64) (epoch int16, known bool)
 	Producers() []log.ProducerInfo
 	Subscribe(ch chan<- struct{}) (cancel func())
-	OffsetForTime(timestamp int64, limit segment.Offset) (segment.Offset, int64, bool, error)
-	MaxTimestamp(limit segment.Offset) (segment.Offset, int64, bool, error)
+	Searcher
 	OffsetForTerm(term segment.Term) (segment.Term, segment.Offset, bool)
 	TermAt(offset segment.Offset) (segment.Term, bool)
 	Size() int64

@@ -34,6 +34,9 @@ type TieredLog interface {
 	// Demand starts the download for an offset however full the cache is, and wakes the subscribers after
 	// it. A reader calls it when none of its Peeks has found archived records.
 	Demand(from segment.Offset)
+	// Searcher returns searches that end with ctx. They hold a slot while they read records, and none while
+	// they wait for the store.
+	Searcher(ctx context.Context, slots SearchSlots) Searcher
 }
 
 // Peeked is the result of TieredLog.Peek.

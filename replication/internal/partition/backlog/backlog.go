@@ -20,6 +20,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
@@ -32,6 +34,8 @@ const (
 	maxPerRequest = 1024
 	// lookupTimeout is how long a leader reads timestamps for one request.
 	lookupTimeout = 500 * time.Millisecond
+	// archiveLookups is how many of those timestamps it seeks in the archive at a time.
+	archiveLookups = 64
 )
 
 // Position is an offset in a partition.
@@ -172,6 +176,10 @@ func (s *Service) local(ctx context.Context, asked []Backlog, timestamps bool) (
 	}
 	downloads, cancel := context.WithTimeout(ctx, lookupTimeout/2) // a slow store leaves time for the rest
 	defer cancel()
+	var archived errgroup.Group
+	archived.SetLimit(archiveLookups)
+
+	found = make([]Backlog, 0, len(asked)) // the lookups in the archive point into it
 	for _, b := range asked {
 		p, runs := s.config.Replicas.Get(b.group())
 		if !runs || !p.Leadership().Ready || ctx.Err() != nil {
@@ -191,10 +199,18 @@ func (s *Service) local(ctx context.Context, asked []Backlog, timestamps bool) (
 			b.Withheld = min(b.Records, int64(high-stable))
 		}
 
+		if timestamps && b.From < local {
+			found = append(found, b)
+			dated := &found[len(found)-1]
+			archived.Go(func() error {
+				dated.Timestamp = s.config.Archive.TimestampAt(downloads, dated.group(), l, dated.From)
+				return nil
+			})
+			continue
+		}
+
 		var err error
-		if unread := false; timestamps && b.From < local {
-			b.Timestamp = s.config.Archive.TimestampAt(downloads, b.group(), l, b.From)
-		} else if timestamps {
+		if unread := false; timestamps {
 			if b.Timestamp, unread, err = l.FirstRecord(b.From); !unread {
 				b.Records = 0
 			}
@@ -203,6 +219,8 @@ func (s *Service) local(ctx context.Context, asked []Backlog, timestamps bool) (
 			found = append(found, b)
 		}
 	}
+
+	_ = archived.Wait() // none fails
 	return found
 }
 

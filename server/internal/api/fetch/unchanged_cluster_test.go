@@ -97,3 +97,5 @@ func (l *archivedLog) Peek(from, limit segment.Offset, maxBytes int64, minOne bo
 
 // Demand has nothing to do, since the model ends each download itself.
 func (l *archivedLog) Demand(segment.Offset) {}
+
+func (l *archivedLog) Searcher(context.Context, routing.SearchSlots) routing.Searcher { return l.Log }
