@@ -1,8 +1,8 @@
 package archive
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"iter"
 	"sync"
 
@@ -52,22 +52,34 @@ func (s limitedStore) GetRange(ctx context.Context, name string, position, size 
 }
 
 // Records visits a partition in order, from the block that has an offset on. It ends at an error of
-// visit or of the store, and returns only when all its requests have ended.
+// visit or of the store. All that precedes a failed download is still visited, and the requests for what
+// follows it are canceled.
 func (r *Reader) Records(ctx context.Context, log Partition, from int64, visit func(Piece) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	s := &scan{Reader: r, from: max(from, log.Start), cancel: cancel, downloads: make(chan *download, readerRequests)}
-	go func() {
+	s := &scan{Reader: r, from: max(from, log.Start), downloads: make(chan *download, readerRequests)}
+	var walkErr error
+	s.running.Go(func() {
 		defer close(s.downloads)
-		if err := s.partition(ctx, log); err != nil {
-			s.fail(err)
-		}
-	}()
+		walkErr = s.partition(ctx, log)
+	})
 
-	s.visitAll(visit)
-	s.listReads.Wait()
-	return s.err
+	var err error
+	for d := range s.downloads {
+		<-d.done
+		if err == nil {
+			err = d.visit(visit)
+		}
+		if err != nil {
+			// The loop goes on, since other partitions need the memory of the canceled downloads.
+			cancel()
+		}
+		r.memory.Release(d.memory)
+	}
+
+	s.running.Wait()
+	return cmp.Or(err, walkErr)
 }
 
 // scan is one call of Reader.Records. One goroutine walks the lists and starts the downloads, and the
@@ -77,17 +89,7 @@ type scan struct {
 	*Reader
 	from      int64
 	downloads chan *download
-	listReads sync.WaitGroup
-
-	cancel context.CancelFunc // ends all requests
-	failed sync.Once
-	err    error
-}
-
-// fail ends the scan. Only the first error counts, since the cancellation may have caused the others.
-func (s *scan) fail(err error) {
-	s.failed.Do(func() { s.err = err })
-	s.cancel()
+	running   sync.WaitGroup // the walk, and its reads of lists
 }
 
 // download is the read of some consecutive blocks.
@@ -98,25 +100,18 @@ type download struct {
 	err    error
 }
 
-// visitAll visits the downloads up to the first that fails, and frees the memory of all.
-func (s *scan) visitAll(visit func(Piece) error) {
-	complete := true
-	for d := range s.downloads {
-		<-d.done
-		complete = complete && d.err == nil && s.visitPieces(d.pieces, visit)
-		s.memory.Release(d.memory)
+// visit visits the pieces of a download that has ended, or returns its error.
+func (d *download) visit(visit func(Piece) error) error {
+	if d.err != nil {
+		return d.err
 	}
-}
 
-// visitPieces reports whether visit has taken all pieces.
-func (s *scan) visitPieces(pieces []Piece, visit func(Piece) error) bool {
-	for _, piece := range pieces {
+	for _, piece := range d.pieces {
 		if err := visit(piece); err != nil {
-			s.fail(err)
-			return false
+			return err
 		}
 	}
-	return true
+	return nil
 }
 
 // start runs a read in the background, once there is memory for its size.
@@ -130,9 +125,6 @@ func (s *scan) start(ctx context.Context, size int64, read func() ([]Piece, erro
 	go func() {
 		defer close(d.done)
 		d.pieces, d.err = read()
-		if d.err != nil {
-			s.fail(d.err)
-		}
 	}()
 	s.downloads <- d
 	return nil
@@ -226,12 +218,9 @@ func (s *scan) lists(ctx context.Context, parents []Extent, ahead int) iter.Seq[
 
 func (s *scan) startList(ctx context.Context, parent Extent) *listRead {
 	list := &listRead{parent: parent, done: make(chan struct{})}
-	s.listReads.Go(func() {
+	s.running.Go(func() {
 		defer close(list.done)
 		list.children, list.err = s.point.Children(ctx, parent)
-		if list.err != nil && !errors.Is(list.err, ErrCorrupt) {
-			s.fail(list.err)
-		}
 	})
 	return list
 }

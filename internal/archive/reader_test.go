@@ -2,6 +2,7 @@ package archive
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -136,38 +137,48 @@ func TestPartitionsShareTheMemoryForReadingAhead(t *testing.T) {
 	})
 }
 
-func TestAFailedDownloadCancelsTheOthers(t *testing.T) {
-	const chunks = 8
-	// The page is the first request, the footers follow, and then the blocks.
-	for name, failing := range map[string]struct{ firstHanging, request int64 }{
-		"a footer": {2, 1 + chunks},
-		"a block":  {2 + chunks, 1 + 2*chunks},
-	} {
+func TestAFailedDownloadCancelsTheLaterOnes(t *testing.T) {
+	const chunks, failing = 8, 3
+	for name, soundReads := range map[string]int64{"a footer": 0, "a block": 1} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				point, s := chunked(t, 1, chunks)
+				log := point.Topics[0].Partitions[0]
+				place := map[string]int{}
+				for i, chunk := range got(point.Children(t.Context(), log.Pages[0])) {
+					place[point.path(chunk.Ref)] = i
+				}
+
+				// The chunks before the failing one are slow, and those after it hang.
 				refused := errors.New("refused")
-				var requests, hanging atomic.Int64
-				s.Inject(func(ctx context.Context, _, _ string, serve func() error) error {
-					switch n := requests.Add(1); {
-					case n == failing.request:
+				var reads [chunks]atomic.Int64
+				var canceled atomic.Int64
+				s.Inject(func(ctx context.Context, _, name string, serve func() error) error {
+					i, isChunk := place[name]
+					switch {
+					case !isChunk, reads[i].Add(1) <= soundReads:
+						return serve()
+					case i < failing:
+						time.Sleep(storeDelay)
+						return cmp.Or(ctx.Err(), serve())
+					case i == failing:
 						return refused
-					case n >= failing.firstHanging:
-						hanging.Add(1)
-						defer hanging.Add(-1)
-						<-ctx.Done()
-						return ctx.Err()
 					}
-					time.Sleep(storeDelay)
-					return serve()
+					<-ctx.Done()
+					canceled.Add(1)
+					return ctx.Err()
 				})
 
-				err := point.Records(t.Context(), point.Topics[0].Partitions[0], 0, func(p Piece) error {
-					t.Errorf("offset %d was visited", p.Start)
+				var reached int64
+				err := point.Records(t.Context(), log, 0, func(p Piece) error {
+					reached = p.End
 					return nil
 				})
-				if err != refused || hanging.Load() > 0 {
-					t.Errorf("got %v with %d requests in flight, want %v with none", err, hanging.Load(), refused)
+				if err != refused || reached != failing {
+					t.Errorf("got %v at offset %d, want %v at %d", err, reached, refused, failing)
+				}
+				if later := int64(chunks - failing - 1); canceled.Load() != later {
+					t.Errorf("%d requests were canceled, want %d", canceled.Load(), later)
 				}
 			})
 		})
