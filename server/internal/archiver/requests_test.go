@@ -2,7 +2,10 @@ package archiver_test
 
 import (
 	"context"
+	"io"
 	"math/rand/v2"
+	"net/http"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -87,6 +90,20 @@ func TestASearchByTimeReadsItsPartitionsSideBySide(t *testing.T) {
 	if !allAt(found, topic.partitions, 1) {
 		t.Errorf("got %v, want offset 1 in each partition", found)
 	}
+}
+
+func TestLagInTimeIsFoundInTheArchive(t *testing.T) {
+	r := newRig(t, 1)
+	r.offloadWide(wideTopic{partitions: 1, records: 3, recordBytes: 10})
+	r.commit(1)
+
+	// The records are an hour old.
+	lag := regexp.MustCompile(`millrace_consumer_group_lag_seconds\{group="g",topic="t"\} [3-9]\d{3}\b`)
+	r.await("the lag", func() bool {
+		response := got(http.Get("http://" + r.Nodes()[0].HTTP + "/metrics"))
+		defer response.Body.Close()
+		return lag.Match(got(io.ReadAll(response.Body)))
+	})
 }
 
 func TestARestoreReadsItsPartitionsSideBySide(t *testing.T) {
