@@ -1,5 +1,6 @@
 // Package rawjson turns a [jsontext.Decoder] into iterators that copy nothing, so that a caller can count
 // and reject values before they take memory. An iterator ends at the first error of syntax.
+// An [Index] is for callers that read every record of a topic, but only some of its values.
 package rawjson
 
 import (
