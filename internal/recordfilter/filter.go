@@ -20,6 +20,8 @@ import (
 	"github.com/expr-lang/expr/file"
 	"github.com/expr-lang/expr/vm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/internal/rawjson"
 )
 
 const (
@@ -32,6 +34,9 @@ const (
 	maxCopies = 8
 	// maxTime is how long it may take for one record.
 	maxTime = time.Second
+	// untimedChecks is how many comparisons and calls it may make before that time begins. To read the
+	// clock takes longer than a plain comparison, and most expressions have only a few of those.
+	untimedChecks = 4
 )
 
 // ErrTooSlow is the failure of an expression that has used up its time for a record. Unlike the
@@ -69,17 +74,42 @@ type variables struct {
 type Filter struct {
 	program *vm.Program
 	machine vm.VM
-	uses    map[string]bool // the expression's variables, functions and operators
+	decoder *decoder
 
-	zoneless zonelessTimes
+	// What is known of the expression.
+	uses      usage
+	paths     *path
+	shortcut  shortcut // may be nil
+	longSteps longSteps
+	zoneless  zonelessTimes
+
+	record variables // the current one
 
 	// What is left for the current record.
 	values   int
+	untimed  int
 	deadline time.Time
 
 	mismatch string // see Mismatch
 
 	abandoned bool // a goroutine that ran out of time may still be using the machine
+}
+
+// usage says which inputs an expression has.
+type usage struct {
+	clock, key, value, headers bool
+	record                     bool // $env, which is all variables as one value
+}
+
+func usageOf(names map[string]bool) usage {
+	record := names["$env"]
+	return usage{
+		clock:   names["now"],
+		key:     record || names["key"],
+		value:   record || names["value"],
+		headers: record || names["headers"],
+		record:  record,
+	}
 }
 
 // SyntaxError is a mistake at a place in an expression.
@@ -131,7 +161,14 @@ func Compile(source string, now func() time.Time) (*Filter, error) {
 	if _, err := expr.Compile(text, append(common, expr.Env(declared{}), expr.AsBool(), expr.Optimize(false))...); err != nil {
 		return nil, located(source, err)
 	}
-	f := &Filter{zoneless: zoneless}
+
+	f := &Filter{decoder: newDecoder(), paths: findPaths(&tree.Node), zoneless: zoneless}
+	ast.Walk(&tree.Node, &f.longSteps)
+	if len(literals) == 0 {
+		// Otherwise the tree has floats in the place of big integers.
+		f.shortcut = findShortcut(tree.Node)
+	}
+
 	found := newSurvey()
 	program, err := expr.Compile(text, append(common, expr.Env(variables{}),
 		expr.Patch(found), expr.Patch(&rewriter{found, literals, map[*ast.Node]bool{}}),
@@ -140,7 +177,9 @@ func Compile(source string, now func() time.Time) (*Filter, error) {
 	if err != nil {
 		return nil, located(source, err)
 	}
-	f.program, f.uses = program, found.names
+
+	f.program = program
+	f.uses = usageOf(found.names)
 	return f, nil
 }
 
@@ -158,34 +197,79 @@ func located(source string, err error) error {
 }
 
 // UsesClock reports whether the expression calls now().
-func (f *Filter) UsesClock() bool { return f.uses["now"] }
+func (f *Filter) UsesClock() bool { return f.uses.clock }
 
 // UsesKey reports whether the expression reads the record's key.
-func (f *Filter) UsesKey() bool { return f.uses["key"] || f.uses["$env"] }
+func (f *Filter) UsesKey() bool { return f.uses.key }
 
 // UsesValue reports whether the expression reads the record's value.
-func (f *Filter) UsesValue() bool { return f.uses["value"] || f.uses["$env"] }
+func (f *Filter) UsesValue() bool { return f.uses.value }
 
 // Match reports whether the expression is true for the record, or why it fails on it.
 func (f *Filter) Match(r *kgo.Record) (bool, error) {
-	v := variables{Topic: r.Topic, Partition: int(r.Partition), Offset: int(r.Offset), Timestamp: r.Timestamp.UTC(), Key: text(r.Key)}
-	if f.UsesValue() {
-		v.Value = decode(r.Value)
+	if f.abandoned {
+		return false, ErrTooSlow
 	}
-	if f.uses["headers"] || f.uses["$env"] {
+	f.mismatch = ""
+
+	defer f.decoder.index.Release()
+	isJSON := f.uses.value && f.decoder.read(r.Value)
+	if isJSON && f.shortcut != nil {
+		if matches, err := f.shortcut.decide(&f.decoder.index); err != errUndecided {
+			return matches, err
+		}
+	}
+
+	f.load(r, isJSON)
+	size := len(r.Key) + len(r.Value)
+	if f.longSteps.arePossible(r) {
+		return f.runOrAbandon(size)
+	}
+	return f.run(size)
+}
+
+// load makes r the current record, with as much of it as the expression reads. If its value is JSON,
+// the decoder has read it.
+func (f *Filter) load(r *kgo.Record, isJSON bool) {
+	v := &f.record
+	v.Topic = r.Topic
+	v.Partition = int(r.Partition)
+	v.Offset = int(r.Offset)
+	v.Timestamp = r.Timestamp.UTC()
+
+	if f.uses.key {
+		v.Key = text(r.Key)
+	}
+	if isJSON {
+		v.Value = f.decoder.part(rawjson.Root, f.paths)
+	} else if f.uses.value {
+		v.Value = text(r.Value)
+	}
+	if f.uses.headers {
 		v.Headers = make(map[string]any, len(r.Headers))
 		for _, h := range r.Headers {
 			v.Headers[h.Key] = text(h.Value)
 		}
 	}
-	run := f.run
-	if f.uses["matches"] || f.uses["trim"] {
-		run = f.runOrAbandon
+}
+
+// run evaluates the expression for the current record, which has size bytes.
+func (f *Filter) run(size int) (bool, error) {
+	f.machine.MemoryBudget = uint(maxValues + maxCopies*size)
+	f.values = maxValues
+	f.untimed = untimedChecks
+	f.deadline = time.Time{}
+
+	// A pointer saves a copy, but the expression must not get to see one.
+	var environment any = &f.record
+	if f.uses.record {
+		environment = f.record
 	}
-	result, err := run(v, len(r.Key)+len(r.Value))
+	result, err := f.machine.Run(f.program, environment)
 	if err != nil {
 		return false, failure(err)
 	}
+
 	matches, ok := result.(bool)
 	if !ok {
 		return false, fmt.Errorf("the result is %s, not true or false", kind(result))
@@ -193,33 +277,22 @@ func (f *Filter) Match(r *kgo.Record) (bool, error) {
 	return matches, nil
 }
 
-// run evaluates the expression for a record of size bytes.
-func (f *Filter) run(v variables, size int) (any, error) {
-	f.machine.MemoryBudget = uint(maxValues + maxCopies*size)
-	f.values, f.deadline = maxValues, time.Time{}
-	f.mismatch = ""
-	return f.machine.Run(f.program, v)
-}
-
 // runOrAbandon is run for an expression in which one step can take as long as the product of the
 // sizes of two texts. Nothing can interrupt that step, so the filter is of no use after it.
-func (f *Filter) runOrAbandon(v variables, size int) (any, error) {
-	if f.abandoned {
-		return nil, ErrTooSlow
-	}
-	var result any
+func (f *Filter) runOrAbandon(size int) (bool, error) {
+	var matches bool
 	done := make(chan error, 1)
 	go func() {
 		var err error
-		result, err = f.run(v, size)
+		matches, err = f.run(size)
 		done <- err
 	}()
 	select {
 	case err := <-done:
-		return result, err
+		return matches, err
 	case <-time.After(maxTime):
 		f.abandoned = true
-		return nil, ErrTooSlow
+		return false, ErrTooSlow
 	}
 }
 
@@ -234,8 +307,11 @@ func failure(err error) error {
 	case strings.Contains(at.Message, "memory budget exceeded"):
 		return errTooLarge
 	}
-	return fmt.Errorf("%.200s", at.Message)
+	return briefError(at.Message)
 }
+
+// briefError returns an error of a length for a note.
+func briefError(message string) error { return fmt.Errorf("%.200s", message) }
 
 // spend charges its argument to the record's limits, and returns it. The machine's own budget
 // counts neither the turns of loops nor a list that holds the same large list many times.
@@ -248,6 +324,11 @@ func (f *Filter) spend(args ...any) (any, error) {
 
 // checkClock returns its argument while the record's time lasts.
 func (f *Filter) checkClock(args ...any) (any, error) {
+	if f.untimed > 0 {
+		f.untimed--
+		return args[0], nil
+	}
+
 	if now := time.Now(); f.deadline.IsZero() {
 		f.deadline = now.Add(maxTime)
 	} else if now.After(f.deadline) {

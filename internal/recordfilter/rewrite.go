@@ -1,6 +1,7 @@
 package recordfilter
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/expr-lang/expr/ast"
@@ -41,7 +42,6 @@ func (s *survey) Visit(node *ast.Node) {
 	case *ast.ChainNode: // it has a ?.
 		s.mayBeMissing(n.Node)
 	case *ast.BinaryNode:
-		s.names[n.Operator] = true
 		_, leftNil := n.Left.(*ast.NilNode)
 		_, rightNil := n.Right.(*ast.NilNode)
 		if n.Operator == "??" || leftNil || rightNil {
@@ -86,7 +86,7 @@ func (r *rewriter) Visit(node *ast.Node) {
 		}
 	case *ast.UnaryNode:
 		if literal, ok := r.literals[n.Node.Location().From]; ok && n.Operator == "-" {
-			ast.Patch(node, r.untyped(number("-"+string(literal))))
+			ast.Patch(node, r.untyped(number([]byte("-"+literal))))
 		}
 	case *ast.MemberNode:
 		if texts, ok := r.required[n]; ok {
@@ -137,12 +137,14 @@ func field(args ...any) (any, error) {
 		if member, ok := object[name]; ok {
 			return member, nil
 		}
-		return nil, fmt.Errorf("%s is missing", args[2])
+		return nil, missing(args[2].(string))
 	case nil, string, bool, int, float64, bigInteger, []any:
 		return nil, fmt.Errorf("%s is %s, not a JSON object", args[3], kind(object))
 	}
 	return runtime.Fetch(args[0], name), nil
 }
+
+func missing(field string) error { return errors.New(field + " is missing") }
 
 // order takes two operands with one of <, <=, > and >= between them.
 func order(args ...any) (any, error) {

@@ -8,10 +8,11 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/expr-lang/expr/file"
 	"github.com/expr-lang/expr/parser/lexer"
+
+	"github.com/millrace/millrace/internal/rawjson"
 )
 
 // bigInteger is the digits of an integer that does not fit an int, such as an unsigned 64-bit ID.
@@ -26,47 +27,28 @@ func text(b []byte) any {
 	return string(b)
 }
 
-// decode is what a record's value holds if it is JSON, and otherwise its text.
-func decode(value []byte) any {
-	decoder := json.NewDecoder(bytes.NewReader(value))
-	decoder.UseNumber()
-	var decoded any
-	if !utf8.Valid(value) || decoder.Decode(&decoded) != nil || len(bytes.TrimSpace(value[decoder.InputOffset():])) > 0 {
-		return text(value)
-	}
-	return withNumbers(decoded)
-}
-
 // fromJSON takes the place of the language's function, which rounds large integers.
 func fromJSON(args ...any) (any, error) {
 	document := []byte(args[0].(string))
-	return decode(document), json.Unmarshal(document, new(json.RawMessage))
-}
-
-// withNumbers replaces each json.Number.
-func withNumbers(value any) any {
-	switch v := value.(type) {
-	case json.Number:
-		return number(string(v))
-	case []any:
-		for i, element := range v {
-			v[i] = withNumbers(element)
-		}
-	case map[string]any:
-		for name, member := range v {
-			v[name] = withNumbers(member)
-		}
+	if err := json.Unmarshal(document, new(json.RawMessage)); err != nil {
+		return nil, err
 	}
-	return value
+
+	d := newDecoder()
+	if !d.read(document) {
+		// It is not UTF-8, so it is text, as a record's value would be.
+		return args[0], nil
+	}
+	return d.whole(rawjson.Root), nil
 }
 
 // number is an int, a bigInteger or a float64.
-func number(digits string) any {
-	if strings.ContainsAny(digits, ".eE") {
-		f, _ := strconv.ParseFloat(digits, 64) // beyond its range it is infinite, which orders rightly
+func number(digits []byte) any {
+	if bytes.ContainsAny(digits, ".eE") {
+		f, _ := strconv.ParseFloat(string(digits), 64) // beyond its range it is infinite, which orders rightly
 		return f
 	}
-	if n, err := strconv.Atoi(digits); err == nil {
+	if n, err := strconv.Atoi(string(digits)); err == nil {
 		return n
 	}
 	return bigInteger(digits)
@@ -82,7 +64,7 @@ func hideBigIntegers(source string) (string, map[int]bigInteger) {
 			continue
 		}
 		digits := strings.TrimLeft(strings.ReplaceAll(token.Value, "_", ""), "0")
-		if literal, ok := number(digits).(bigInteger); ok && digits != "" {
+		if literal, ok := number([]byte(digits)).(bigInteger); ok && digits != "" {
 			literals[token.From] = literal
 			copy(runes[token.From:], []rune("1."+strings.Repeat("0", len(token.Value)-2)))
 		}
