@@ -100,6 +100,11 @@ func (v *validator) instrument(s *js.Schema) {
 	s.Enum, s.Const, s.UniqueItems = nil, nil, false
 	v.meterPatterns(s)
 
+	if s.PropertyNames != nil {
+		s.Extensions = append(s.Extensions, namesCheck{s.PropertyNames})
+		s.PropertyNames = nil
+	}
+
 	format := s.Format
 	if format != nil && format.Name == "regex" {
 		// Its check would compile what a record holds.
@@ -122,6 +127,25 @@ func (v *validator) instrument(s *js.Schema) {
 		}
 		return nil
 	}}
+}
+
+// namesCheck takes the place of the library's "propertyNames". That one does not copy the location into
+// its error, so the error comes to name whichever field is visited later.
+type namesCheck struct{ schema *js.Schema }
+
+// Validate implements js.SchemaExt.
+func (c namesCheck) Validate(ctx *js.ValidatorContext, value any) {
+	object, _ := value.(map[string]any)
+	for name := range object {
+		if c.schema.Validate(name) == nil {
+			continue
+		}
+		ctx.AddErr(&js.ValidationError{
+			SchemaURL:        c.schema.Location,
+			InstanceLocation: slices.Clone(ctx.ValueLocation()),
+			ErrorKind:        &kind.PropertyNames{Property: name},
+		})
+	}
 }
 
 // meteredPattern is a pattern whose matches count against a validator's budget.

@@ -55,6 +55,19 @@ func FuzzValidateAgreesWithLibrary(f *testing.F) {
 	})
 }
 
+func TestAWrongNameIsReportedForItsOwnObject(t *testing.T) {
+	s := mustParse(t, `{"properties":{"a":{"propertyNames":{"maxLength":1}},"b":{"type":"integer"}}}`)
+	const want = `field "a": the value does not satisfy "propertyNames"`
+
+	// The library visits the members in a random order.
+	for range 100 {
+		err := s.Validate([]byte(`{"a":{"long":1},"b":1}`), core.NewBudget())
+		if err == nil || err.Error() != want {
+			t.Fatalf("got %v, want %s", err, want)
+		}
+	}
+}
+
 func TestCompatibleReaderAcceptsWritersValues(t *testing.T) {
 	accepts := func(s *Schema, value string) bool {
 		return s.Validate([]byte(value), core.NewBudget()) == nil
