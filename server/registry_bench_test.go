@@ -41,8 +41,15 @@ func benchOrders() (next func() []byte, texts map[string]string) {
 // BenchmarkValidation reports the produce rate as a share of that to a topic without validation.
 func BenchmarkValidation(b *testing.B) {
 	next, texts := benchOrders()
-	texts["JSON-uniqueItems"] = strings.Replace(texts[schemas.JSON], `"array"`, `"array","uniqueItems":true`, 1) // the general validator
-	for _, name := range []string{"id/AVRO", "payload/AVRO", "payload/PROTOBUF", "payload/JSON", "payload/JSON-uniqueItems"} {
+	plain := texts[schemas.JSON]
+	texts["JSON-uniqueItems"] = strings.Replace(plain, `"array"`, `"array","uniqueItems":true`, 1)
+	texts["JSON-if"] = `{"if":{"required":["items"]},"then":` + plain + `,"else":{"required":["reason"]}}`
+	texts["JSON-allOf"] = `{"allOf":[` + plain + `,{"properties":{"items":{"items":{"required":["sku"]}}}}]}`
+	texts["JSON-oneOf"] = `{"type":"object","properties":{"items":{"items":{"oneOf":[{"required":["coupon"]},{"required":["fee"]},
+		{"required":["sku"],"properties":{"sku":{"type":"string"},"name":{"type":"string"},"cents":{"type":"integer","minimum":0}}}]}}}}`
+
+	for _, name := range []string{"id/AVRO", "payload/AVRO", "payload/PROTOBUF", "payload/JSON",
+		"payload/JSON-uniqueItems", "payload/JSON-if", "payload/JSON-allOf", "payload/JSON-oneOf"} {
 		b.Run(name, func(b *testing.B) {
 			depth, format, _ := strings.Cut(name, "/")
 			c, kafka := openAPIBroker(b, 4)

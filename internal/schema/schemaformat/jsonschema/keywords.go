@@ -51,7 +51,7 @@ func typeAllows(s *js.Schema, c class) bool {
 	return *s.Types&wanted != 0
 }
 
-// hasRareKeywords reports whether s constrains a value in a way that a plan cannot express.
+// hasRareKeywords reports whether s has one of the constraints that few schemas use.
 func hasRareKeywords(s *js.Schema) bool {
 	return s.UniqueItems || s.MultipleOf != nil || s.MinProperties != nil || s.MaxProperties != nil ||
 		len(s.PatternProperties)+len(dependencies(s)) > 0 || len(present(

@@ -64,7 +64,7 @@ func Parse(src core.Source) (*Schema, error) {
 
 	// A registry has stored this schema, so its records must stay readable.
 	s.root = anything
-	s.plan = planner{}.plan(anything)
+	s.plan = newPlan(anything)
 	s.unchecked = []string{fmt.Sprintf("the schema at # is not checked, only that a record is JSON: %.300v", err)}
 	return s, nil
 }
@@ -96,15 +96,7 @@ func (s *Schema) prepare() error {
 	}
 	s.root = c.root
 
-	tooDeep := len(findTooDeep(c.subschemas)) > 0
-	if tooDeep {
-		// The planner would follow a cycle without end. An empty plan leaves all to the library.
-		s.plan = &plan{}
-	} else {
-		s.plan = planner{}.plan(c.root)
-	}
-
-	if tooDeep || len(c.gaps()) > 0 {
+	if len(findTooDeep(c.subschemas)) > 0 || len(c.gaps()) > 0 {
 		// Relaxing changes the subschemas, which comparisons need as they were written.
 		c, err = s.compile()
 		if err != nil {
@@ -112,6 +104,7 @@ func (s *Schema) prepare() error {
 		}
 		c.relax()
 	}
+	s.plan = newPlan(c.root)
 	s.unchecked = c.describeUnchecked()
 	return nil
 }

@@ -25,13 +25,17 @@ var (
 	errDuplicate = errors.New(`the value does not satisfy "uniqueItems"`)
 )
 
-// Validate checks payload against the schema. A scan that does not allocate accepts most valid
-// payloads, and the library judges all others.
+// Validate checks payload against the schema. A scan that builds no values accepts nearly all
+// valid payloads, and the library judges all others.
 func (s *Schema) Validate(payload []byte, b *core.Budget) error {
 	if s.plan.accepts(payload, b) {
 		return nil
 	}
+	return s.validateWithLibrary(payload, b)
+}
 
+// validateWithLibrary builds the payload's values, which is far slower than a scan, and can say what is wrong.
+func (s *Schema) validateWithLibrary(payload []byte, b *core.Budget) error {
 	value, err := core.ParseJSON(payload, core.MaxDepth, maxRecordVisits)
 	if err != nil {
 		return err
