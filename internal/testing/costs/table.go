@@ -27,7 +27,8 @@ func Table(results []Result) string {
 
 // cell is empty for a figure that the load does not have.
 func (r Result) cell(f Figure) string {
-	now, before := r.Current.median(f), r.Release.median(f)
+	now := r.Current.median(f)
+	before := r.Release.median(f)
 	if now == 0 && before == 0 {
 		return ""
 	}
