@@ -370,6 +370,10 @@ func assignmentOf(topic string, partitions ...int32) []byte {
 	return (&kmsg.ConsumerMemberAssignment{Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: topic, Partitions: partitions}}}).AppendTo(nil)
 }
 
+var _ = outcome("a former member finds its group classic", func(r *kmsg.ConsumerGroupHeartbeatResponse) bool {
+	return r.ErrorMessage != nil && strings.HasSuffix(*r.ErrorMessage, "is not a consumer group.")
+})
+
 func TestGroupsChangeTheirProtocol(t *testing.T) {
 	s := newScene(t)
 	x, y := s.createTopic("x", 1), s.createTopic("y", 1)
