@@ -190,7 +190,9 @@ func (s scraper) cluster() {
 	s.ok(holder.Kill())
 	s.rose(was, series{`cluster_brokers{state="up"}`: -2, `cluster_brokers{state="down"}`: 2, "cluster_offline_partitions": 2,
 		"under_replicated_partitions": 18, "under_min_isr_partitions": 1}, coordinator, third)
-	s.rose(nil, series{"cluster_reduced_margin_partitions": 18 + 1}, coordinator) // the metadata too
+
+	// The metadata counts too. The strict topic does not, since it could never spare a replica.
+	s.rose(nil, series{"cluster_reduced_margin_partitions": 18 + 1 - 1}, coordinator)
 	s.rose(was, series{fmt.Sprintf(`cluster_broker_state{broker="%d",state="down"}`, holder.host.Node()): 2}, coordinator, third)
 	s.lacks(s.reach(series{"metrics_dropped_series": 2}, coordinator, third), lagRecords, lagSeconds)
 	wide, _ := coordinator.host.Meta().View().TopicNamed("wide")

@@ -37,7 +37,7 @@ func marginMetrics(s *sample, m tags.Margin) {
 	s.gauge("cluster_survives", help, oneIf(m.Survives == tags.SurvivesAnyRack), "failure", "rack")
 
 	s.gauge("cluster_reduced_margin_partitions",
-		"Partitions that survive less than their number of replicas and the brokers' racks allow. The metadata counts as one.", int64(m.Reduced))
+		"Partitions that survive less than their number of replicas, min.insync.replicas and the brokers' racks allow. The metadata counts as one.", int64(m.Reduced))
 }
 
 // problems returns this broker's warnings.
