@@ -62,12 +62,17 @@ func tableSize[V any](t table[V]) int {
 }
 
 // tableAll yields keys and values in ascending order of the keys' bytes.
-func tableAll[V any](t table[V]) iter.Seq2[[]byte, V] {
+func tableAll[V any](t table[V]) iter.Seq2[[]byte, V] { return tableUnder(t, nil) }
+
+// tableUnder is tableAll for the keys that have a prefix.
+func tableUnder[V any](t table[V], prefix []byte) iter.Seq2[[]byte, V] {
 	return func(yield func([]byte, V) bool) {
 		if t.tree == nil {
 			return
 		}
+
 		it := t.tree.Root().Iterator()
+		it.SeekPrefix(prefix)
 		for key, v, ok := it.Next(); ok; key, v, ok = it.Next() {
 			if !yield(key, v.(V)) {
 				return

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"iter"
 	"slices"
+	"strings"
 
 	"github.com/millrace/millrace/segment"
 )
@@ -100,6 +101,17 @@ func (v *View) TopicNamed(name string) (*Topic, bool) {
 
 // Topics yields all topics in order of their names ('.' sorts as '_').
 func (v *View) Topics() iter.Seq[*Topic] { return tableValues(v.names) }
+
+// TopicsWithPrefix returns the topics whose names begin with a text, without a look at the others.
+func (v *View) TopicsWithPrefix(prefix string) (topics []*Topic) {
+	for _, t := range tableUnder(v.names, collisionKey(prefix)) {
+		// The keys do not tell '.' from '_'.
+		if strings.HasPrefix(t.Name, prefix) {
+			topics = append(topics, t)
+		}
+	}
+	return topics
+}
 
 // TopicsSince returns the topics that differ from an earlier view, oldest first, or all if that is
 // nil. A topic in a view never changes, so this costs one comparison for each.

@@ -25,7 +25,7 @@ var showConnectors = link{Text: "Show the connectors", Href: "connectors"}
 
 // reportTopics returns the topics with reports of connectors that the caller may read.
 func (p *page) reportTopics() (topics []*metadata.Topic) {
-	for t := range p.view.Topics() {
+	for _, t := range p.view.TopicsWithPrefix(connectorstatus.Topic) {
 		if connectorstatus.HasReports(t.Name) && p.may(onTopic(acl.Read, t.Name)) {
 			topics = append(topics, t)
 		}
