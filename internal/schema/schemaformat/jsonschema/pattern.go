@@ -9,8 +9,6 @@ import (
 	"unicode/utf8"
 
 	js "github.com/santhosh-tekuri/jsonschema/v6"
-
-	"github.com/millrace/millrace/internal/schema/schemaformat/core"
 )
 
 const (
@@ -62,15 +60,6 @@ func (p *pattern) match(text []byte, maxVisits int) (matched bool, visits int) {
 
 	visits = matchCost(p, len(text))
 	return p.re != nil && visits <= maxVisits && p.re.Match(text), visits
-}
-
-// accepts reports whether the pattern certainly lets text pass, and takes the visits from b.
-func (p *pattern) accepts(text []byte, b *core.Budget) bool {
-	if p.fault != nil {
-		return true
-	}
-	matched, visits := p.match(text, min(b.Visits, maxRecordVisits))
-	return b.Spend(visits) && matched
 }
 
 // matchCost returns the most visits that matching re against length bytes can count as.
