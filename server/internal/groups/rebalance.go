@@ -93,6 +93,10 @@ func (g *group) prepareRebalance(reason string) {
 	g.stopTimer(&g.syncTimer)
 	first := g.state == Empty
 	g.setState(Preparing)
+	if first && g.readsOnePartition() {
+		g.collect(0, 0)
+		return
+	}
 	if first {
 		delay := g.s.c.cfg.InitialRebalanceDelay
 		g.collect(delay, max(g.rebalanceTimeout()-delay, 0))
@@ -100,6 +104,22 @@ func (g *group) prepareRebalance(reason string) {
 	}
 	g.awaitMembers()
 	g.maybeCompleteJoin()
+}
+
+// readsOnePartition reports whether the members subscribe to a single partition in all. Further members
+// would get nothing, so a new group need not wait for them.
+func (g *group) readsOnePartition() bool {
+	names, known := g.subscribed()
+
+	partitions := 0
+	for name := range names {
+		topic, exists := g.s.c.cfg.Topics(name)
+		if !exists {
+			return false
+		}
+		partitions += int(topic.Partitions)
+	}
+	return known && partitions == 1
 }
 
 // awaitMembers gives members the rebalance timeout to join.
