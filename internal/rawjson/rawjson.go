@@ -76,33 +76,24 @@ func Elements(array []byte) iter.Seq[[]byte] {
 
 // Members yields the names, in their quotes, and the values of an object.
 func Members(object []byte) iter.Seq2[[]byte, []byte] {
-	return func(yield func(name, value []byte) bool) { WalkObject(object, yield) }
-}
-
-// WalkObject calls visit for each member, as [Members] yields them, until visit returns false. It reports
-// whether it has read the whole text and found one valid object, which saves the caller a second pass.
-func WalkObject(text []byte, visit func(name, value []byte) bool) (isValid bool) {
-	r := open(text)
-	defer r.close()
-	if !r.enter('{') {
-		return false
-	}
-
-	for r.PeekKind() != '}' {
-		name, err := r.ReadValue()
-		if err != nil {
-			return false
+	return func(yield func(name, value []byte) bool) {
+		r := open(object)
+		defer r.close()
+		if !r.enter('{') {
+			return
 		}
-		value, err := r.ReadValue()
-		if err != nil || !visit(name, value) {
-			return false
+
+		for r.PeekKind() != '}' {
+			name, err := r.ReadValue()
+			if err != nil {
+				return
+			}
+			value, err := r.ReadValue()
+			if err != nil || !yield(name, value) {
+				return
+			}
 		}
 	}
-
-	if _, err := r.ReadToken(); err != nil {
-		return false
-	}
-	return len(bytes.TrimLeft(text[r.InputOffset():], " \t\r\n")) == 0
 }
 
 // Len counts the elements of an array or the members of an object. Other values have none.

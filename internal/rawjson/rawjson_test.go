@@ -28,22 +28,6 @@ func FuzzWalk(f *testing.F) {
 	})
 }
 
-func FuzzWalkObjectAgreesWithValid(f *testing.F) {
-	for _, seed := range []string{`{}`, ` {"a":1,"a":"\ud800"} `, `{"a":1}{}`, `{"a":1,}`, `{"a":[1}`, `{"a"}`, `{1:2}`, `{"a":1`, `[]`, ``, "{\"\xff\":0}"} {
-		f.Add([]byte(seed))
-	}
-	f.Fuzz(func(t *testing.T, text []byte) {
-		original := bytes.Clone(text)
-		want := json.Valid(text) && bytes.TrimSpace(text)[0] == '{'
-		if got := WalkObject(text, func(_, _ []byte) bool { return true }); got != want {
-			t.Errorf("%q: valid is %t, want %t", original, got, want)
-		}
-		if !bytes.Equal(text, original) {
-			t.Errorf("%q has become %q", original, text)
-		}
-	})
-}
-
 func TestValuesOutlastTheirIterator(t *testing.T) {
 	values := slices.Collect(Elements([]byte(`[ "a" , {"b": 1},2]`)))
 	Len([]byte(`[3,4,5,6,7,8,9,10,11,12]`))

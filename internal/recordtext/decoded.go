@@ -15,7 +15,7 @@ var decoderFields = slices.Concat(schemas.IDFields[:], schemas.MessageFields[:],
 
 // shown reads what a line says about the schemas of its key and value.
 func (f jsonFields) shown() (both [2]schemas.Shown, err error) {
-	avroJSON := f[schemas.AvroJSONField]
+	avroJSON := f.get(schemas.AvroJSONField)
 	if !isNull(avroJSON) && jsonKind(avroJSON) != "a boolean" {
 		return both, fmt.Errorf("%q is %.40s, want true or false", schemas.AvroJSONField, avroJSON)
 	}
@@ -32,7 +32,7 @@ func (f jsonFields) shown() (both [2]schemas.Shown, err error) {
 // shownPart is shown for one part.
 func (f jsonFields) shownPart(part schemas.Part, avroJSON bool) (schemas.Shown, error) {
 	idField, messageField := schemas.IDFields[part], schemas.MessageFields[part]
-	id, message := f[idField], f[messageField]
+	id, message := f.get(idField), f.get(messageField)
 
 	switch {
 	case isNull(id) && !isNull(message):
@@ -59,14 +59,14 @@ func (f jsonFields) shownPart(part schemas.Part, avroJSON bool) (schemas.Shown, 
 // and null is a value of its schema, not a tombstone.
 func (f jsonFields) content(shown schemas.Shown, name, encodedBy string) ([]byte, error) {
 	if shown.Form == schemas.AsJSON {
-		return f[name], nil
+		return f.get(name), nil
 	}
 	return f.bytes(name, encodedBy)
 }
 
 // readGUIDs gives each part of r the GUID that the line has for its schema's id.
 func (f jsonFields) readGUIDs(r *Input) error {
-	field := f[schemas.GUIDsField]
+	field := f.get(schemas.GUIDsField)
 	if isNull(field) {
 		return nil
 	}

@@ -216,7 +216,7 @@ func appendChanged(out, container []byte, each change) (_ []byte, err error) {
 	}
 
 	if container[0] == '{' {
-		rawjson.WalkObject(container, appendOne)
+		rawjson.Members(container)(appendOne)
 	} else {
 		rawjson.Elements(container)(func(item []byte) bool { return appendOne(nil, item) })
 	}

@@ -45,8 +45,12 @@ type Input struct {
 }
 
 var (
-	recordFields = []string{"topic", "partition", "offset", "timestamp", "key", "value", "headers", "encoding", "key_encoding"}
-	headerFields = []string{"key", "value", "encoding", "key_encoding"}
+	recordFields = &fieldNames{
+		of:       "a record",
+		known:    []string{"topic", "partition", "offset", "timestamp", "key", "value", "headers", "encoding", "key_encoding"},
+		unlisted: decoderFields,
+	}
+	headerFields = &fieldNames{of: "a header", known: []string{"key", "value", "encoding", "key_encoding"}}
 )
 
 // JSONHint recognizes the first line of a JSON document that is not in JSON Lines, or returns "".
@@ -74,19 +78,20 @@ func ParseJSON(line []byte) (*Input, error) {
 	if SaysIncomplete(line) {
 		return nil, ErrIncomplete
 	}
-	if !utf8.Valid(line) {
-		return nil, errors.New(`not UTF-8: convert the file, or give such bytes as base64, with "encoding":"base64"`)
-	}
 
-	// Splitting the line also checks its syntax, but may stop at another fault first.
-	fields, err := objectFields(line, "a record", recordFields, decoderFields)
-	if err != nil && !json.Valid(line) {
+	index := indexes.Get().(*rawjson.Index)
+	defer indexes.Put(index)
+	defer index.Release()
+
+	if !index.Read(line) {
 		return nil, syntaxError(line)
 	}
+
+	fields, err := appendFields(make(jsonFields, 0, usualFields), index, recordFields)
 	if err != nil {
 		return nil, err
 	}
-	if fields["value"] == nil {
+	if fields.get("value") == nil {
 		return nil, errors.New(`there is no "value", which may be null`)
 	}
 
@@ -96,7 +101,7 @@ func ParseJSON(line []byte) (*Input, error) {
 	}
 
 	keyEncoding := "encoding"
-	if !isNull(fields["key_encoding"]) {
+	if !isNull(fields.get("key_encoding")) {
 		keyEncoding = "key_encoding"
 	}
 	if r.Key, err = fields.content(r.Shown[schemas.Key], "key", keyEncoding); err != nil {
@@ -105,7 +110,7 @@ func ParseJSON(line []byte) (*Input, error) {
 	if r.Value, err = fields.content(r.Shown[schemas.Value], "value", "encoding"); err != nil {
 		return nil, fmt.Errorf("value: %w", err)
 	}
-	if r.Headers, err = parseJSONHeaders(fields["headers"]); err != nil {
+	if r.Headers, err = parseJSONHeaders(index, fields.get("headers")); err != nil {
 		return nil, err
 	}
 	if err := fields.readGUIDs(r); err != nil {
@@ -119,6 +124,9 @@ func syntaxError(line []byte) error {
 	if string(line) == CutShort {
 		return ErrCutShort
 	}
+	if !utf8.Valid(line) {
+		return errors.New(`not UTF-8: convert the file, or give such bytes as base64, with "encoding":"base64"`)
+	}
 
 	decoder := json.NewDecoder(bytes.NewReader(line))
 	var syntax *json.SyntaxError
@@ -131,44 +139,6 @@ func syntaxError(line []byte) error {
 		return errors.New("not JSON: the line ends before the object does")
 	}
 	return fmt.Errorf("not JSON: there is more after the object, at byte %d", decoder.InputOffset()+1)
-}
-
-// jsonFields are the members of an object as they were typed, by their names in lower case.
-type jsonFields map[string]json.RawMessage
-
-// objectFields splits an object whose names must be among known or unlisted, each at most once.
-// Decoding into a struct would let the last of two silently win. An error lists only known.
-func objectFields(object json.RawMessage, what string, known, unlisted []string) (jsonFields, error) {
-	if object[0] != '{' {
-		return nil, fmt.Errorf("%s is an object, this is %s", what, jsonKind(object))
-	}
-	fields := jsonFields{}
-	return fields, eachMember(object, func(name string, value json.RawMessage) error {
-		lower := strings.ToLower(name)
-		switch {
-		case !slices.Contains(known, lower) && !slices.Contains(unlisted, lower):
-			return fmt.Errorf("%.80q is no field of %s, which has %s", name, what, strings.Join(known, ", "))
-		case fields[lower] != nil:
-			return fmt.Errorf("%q is given twice", lower)
-		}
-		fields[lower] = value
-		return nil
-	})
-}
-
-// eachMember visits the members of an object in their order. It fails if the object is not valid JSON.
-func eachMember(object json.RawMessage, visit func(name string, value json.RawMessage) error) (err error) {
-	isValid := rawjson.WalkObject(object, func(quoted, value []byte) bool {
-		var name []byte
-		if name, err = jsonBytes(quoted); err == nil {
-			err = visit(string(name), value)
-		}
-		return err == nil
-	})
-	if err == nil && !isValid {
-		return errors.New("not JSON")
-	}
-	return err
 }
 
 func isNull(value json.RawMessage) bool { return value == nil || value[0] == 'n' }
@@ -209,11 +179,11 @@ func jsonBytes(value json.RawMessage) ([]byte, error) {
 
 // bytes is the content of a field, decoded as the field named encodedBy says.
 func (f jsonFields) bytes(name, encodedBy string) ([]byte, error) {
-	content, err := jsonBytes(f[name])
+	content, err := jsonBytes(f.get(name))
 	if err != nil {
 		return nil, err
 	}
-	encoding, err := jsonBytes(f[encodedBy])
+	encoding, err := jsonBytes(f.get(encodedBy))
 	switch {
 	case err != nil:
 		return nil, err
@@ -221,8 +191,8 @@ func (f jsonFields) bytes(name, encodedBy string) ([]byte, error) {
 		return content, nil
 	case string(encoding) != base64Encoding:
 		return nil, fmt.Errorf("unknown encoding %.40q", encoding)
-	case f[name][0] != '"':
-		return nil, fmt.Errorf("not base64: it is %s", jsonKind(f[name]))
+	case f.get(name)[0] != '"':
+		return nil, fmt.Errorf("not base64: it is %s", jsonKind(f.get(name)))
 	}
 	decoded, err := base64.StdEncoding.AppendDecode([]byte{}, content)
 	if err != nil {
@@ -234,7 +204,7 @@ func (f jsonFields) bytes(name, encodedBy string) ([]byte, error) {
 // readCoordinates reads topic, partition, offset and timestamp into r.
 func (f jsonFields) readCoordinates(r *Input) error {
 	for _, name := range []string{"topic", "partition", "offset", "timestamp"} {
-		content, err := jsonBytes(f[name])
+		content, err := jsonBytes(f.get(name))
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
@@ -247,12 +217,12 @@ func (f jsonFields) readCoordinates(r *Input) error {
 		case "partition":
 			n, err := strconv.ParseInt(strings.TrimSuffix(text, ".0"), 10, 32) // pandas writes 2.0
 			if err != nil || n < anyPartition {
-				return fmt.Errorf(`"partition" is %.40s, want the number of a partition`, f[name])
+				return fmt.Errorf(`"partition" is %.40s, want the number of a partition`, f.get(name))
 			}
 			r.Partition, r.HasPartition = int32(n), n != anyPartition
 		case "offset":
 			if _, err := strconv.ParseInt(strings.TrimSuffix(text, ".0"), 10, 64); err != nil {
-				return fmt.Errorf(`"offset" is %.40s, want a whole number`, f[name])
+				return fmt.Errorf(`"offset" is %.40s, want a whole number`, f.get(name))
 			}
 			r.Consumed = true
 		case "timestamp":
@@ -266,23 +236,20 @@ func (f jsonFields) readCoordinates(r *Input) error {
 
 // parseJSONHeaders reads a list of {"key","value"}, or an object with a member for each header.
 // Either may repeat a key, as Kafka's records may.
-func parseJSONHeaders(value json.RawMessage) (headers []kgo.RecordHeader, err error) {
-	headers = slices.Grow(headers, rawjson.Len(value))
+func parseJSONHeaders(index *rawjson.Index, value json.RawMessage) ([]kgo.RecordHeader, error) {
 	switch {
 	case isNull(value):
 		return nil, nil
 	case value[0] == '{':
-		err := eachMember(value, func(name string, value json.RawMessage) error {
-			content, err := jsonBytes(value)
-			headers = append(headers, kgo.RecordHeader{Key: name, Value: content})
-			return err
-		})
-		return headers, err
+		return parseHeaderMembers(value)
 	case value[0] != '[':
 		return nil, fmt.Errorf(`"headers" is %s, want an array or an object`, jsonKind(value))
 	}
+
+	headers := slices.Grow([]kgo.RecordHeader(nil), rawjson.Len(value))
 	for object := range rawjson.Elements(value) {
-		header, err := parseJSONHeader(object)
+		index.Read(object) // a part of a valid line is valid
+		header, err := parseJSONHeader(index)
 		if err != nil {
 			return nil, fmt.Errorf("header %d: %w", len(headers)+1, err)
 		}
@@ -291,12 +258,30 @@ func parseJSONHeaders(value json.RawMessage) (headers []kgo.RecordHeader, err er
 	return headers, nil
 }
 
-func parseJSONHeader(object json.RawMessage) (kgo.RecordHeader, error) {
-	fields, err := objectFields(object, "a header", headerFields, nil)
+// parseHeaderMembers reads an object with a member for each header.
+func parseHeaderMembers(object json.RawMessage) ([]kgo.RecordHeader, error) {
+	headers := slices.Grow([]kgo.RecordHeader(nil), rawjson.Len(object))
+	for name, value := range rawjson.Members(object) {
+		key, err := jsonBytes(name)
+		if err != nil {
+			return nil, err
+		}
+		content, err := jsonBytes(value)
+		if err != nil {
+			return nil, err
+		}
+		headers = append(headers, kgo.RecordHeader{Key: string(key), Value: content})
+	}
+	return headers, nil
+}
+
+// parseJSONHeader reads the header that index has read.
+func parseJSONHeader(index *rawjson.Index) (kgo.RecordHeader, error) {
+	fields, err := appendFields(make(jsonFields, 0, usualFields), index, headerFields)
 	if err != nil {
 		return kgo.RecordHeader{}, err
 	}
-	if isNull(fields["key"]) {
+	if isNull(fields.get("key")) {
 		return kgo.RecordHeader{}, errors.New(`there is no "key", which may be empty but not null`)
 	}
 	key, err := fields.bytes("key", "key_encoding")

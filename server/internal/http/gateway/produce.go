@@ -42,24 +42,17 @@ func (t *Topic) Checker() func(*kgo.Record) error {
 			return err
 		}
 
-		now := t.gateway.Now()
 		if segment.HeaderSize+encodedSize(r) > limit {
-			if size := len(t.encode([]*kgo.Record{r}, now)); size > limit {
+			if size := len(t.encode([]*kgo.Record{r}, t.gateway.Now())); size > limit {
 				return errorf(kerr.MessageTooLarge, "the record takes %d bytes, and max.message.bytes of topic %q is %d", size, t.Name(), limit)
 			}
 		}
 
-		// While the time is in doubt, a timestamp is valid if it is so by either clock.
-		_, doubt := t.gateway.config.Clock.Estimate()
-		earliest := now.Add(min(doubt, 0))
-		latest := now.Add(max(doubt, 0))
+		if err := t.checkTimestamp(r.Timestamp, &limits); err != nil {
+			return err
+		}
 
-		dated := !r.Timestamp.IsZero() && r.Timestamp.UnixMilli() != -1
 		switch {
-		case dated && limits.After > 0 && r.Timestamp.Sub(latest) > limits.After:
-			return errorf(kerr.InvalidTimestamp, "the timestamp is more than %v ahead, which is message.timestamp.after.max.ms of topic %q", limits.After, t.Name())
-		case dated && limits.Before > 0 && earliest.Sub(r.Timestamp) > limits.Before:
-			return errorf(kerr.InvalidTimestamp, "the timestamp is more than %v ago, which is message.timestamp.before.max.ms of topic %q", limits.Before, t.Name())
 		case isKeyed:
 			return t.checkKeyed(r)
 		case limits.RequireKeys && r.Key == nil:
@@ -69,6 +62,27 @@ func (t *Topic) Checker() func(*kgo.Record) error {
 		}
 		return nil
 	}
+}
+
+// checkTimestamp rejects a time that a record states, if it is too far from the cluster's.
+func (t *Topic) checkTimestamp(timestamp time.Time, limits *segment.Limits) error {
+	if timestamp.IsZero() || timestamp.UnixMilli() == -1 {
+		return nil
+	}
+
+	// While the time is in doubt, a timestamp is valid if it is so by either clock.
+	now := t.gateway.Now()
+	_, doubt := t.gateway.config.Clock.Estimate()
+	earliest := now.Add(min(doubt, 0))
+	latest := now.Add(max(doubt, 0))
+
+	switch {
+	case limits.After > 0 && timestamp.Sub(latest) > limits.After:
+		return errorf(kerr.InvalidTimestamp, "the timestamp is more than %v ahead, which is message.timestamp.after.max.ms of topic %q", limits.After, t.Name())
+	case limits.Before > 0 && earliest.Sub(timestamp) > limits.Before:
+		return errorf(kerr.InvalidTimestamp, "the timestamp is more than %v ago, which is message.timestamp.before.max.ms of topic %q", limits.Before, t.Name())
+	}
+	return nil
 }
 
 // Produce writes records, sets their partitions and offsets, and returns the failure of each that
