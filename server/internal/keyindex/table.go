@@ -1,12 +1,10 @@
 package keyindex
 
 import (
-	"container/heap"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
 	"maps"
-	"slices"
 
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/internal/protocol"
@@ -53,7 +51,7 @@ type table struct {
 type shard struct {
 	versions map[hash]segment.Offset
 	peak     int // the largest length of versions
-	timers   timers
+	timers   timerQueue
 }
 
 func newTable(settings *configs.Topic) *table {
@@ -111,21 +109,29 @@ func (t *table) chunk(offset segment.Offset) *[chunkLen]segment.Offset {
 
 // stale reports whether a timer's record was replaced, canceled or claimed.
 func (s *shard) stale(t timer) bool {
+	if s.timers.len() == len(s.versions) {
+		// Each key has a timer, so none is left over. That saves a miss of the processor's cache.
+		return false
+	}
+
 	offset, ok := s.versions[t.key]
 	return !ok || offset != t.offset
 }
 
 // tidy drops stale timers, and frees the memory of deleted keys, which a Go map would keep.
 func (s *shard) tidy() {
-	for len(s.timers) > len(s.versions) && s.stale(s.timers[0]) {
-		s.timers.pop()
+	for s.timers.len() > len(s.versions) && s.stale(s.timers.first()) {
+		s.timers.dropFirst()
 	}
-	if len(s.timers) > 2*len(s.versions) {
-		s.timers = slices.DeleteFunc(s.timers, s.stale)
-		heap.Init(&s.timers)
+	if s.timers.len() > 2*len(s.versions) {
+		s.timers.dropAll(s.stale)
 	}
+
 	if s.peak > 16 && len(s.versions) < s.peak/3 {
-		s.versions, s.timers, s.peak = maps.Collect(maps.All(s.versions)), slices.Clone(s.timers), len(s.versions)
+		kept := make(map[hash]segment.Offset, len(s.versions))
+		maps.Copy(kept, s.versions)
+		s.versions, s.peak = kept, len(kept)
+		s.timers.shrink()
 	}
 }
 
@@ -142,7 +148,7 @@ func (t *table) sweep(shard int, start segment.Offset) {
 func (t *table) size() (keys int, bytes int64) {
 	for i := range t.shards {
 		keys += len(t.shards[i].versions)
-		bytes += int64(len(t.shards[i].timers)) * timerBytes
+		bytes += int64(t.shards[i].timers.len()) * timerBytes
 	}
 	return keys, bytes + int64(keys)*keyBytes + int64(len(t.previous))*chunkLen*recordBytes
 }

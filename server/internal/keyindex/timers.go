@@ -1,9 +1,18 @@
 package keyindex
 
 import (
+	"cmp"
 	"container/heap"
+	"slices"
 
 	"github.com/millrace/millrace/segment"
+)
+
+const (
+	// A timer queue sorts its heap into its list once that has more than minSorted timers, and more than
+	// one in heapShare of all.
+	minSorted = 64
+	heapShare = 8
 )
 
 // timer says when a record of a schedule is due, in Unix milliseconds.
@@ -13,52 +22,105 @@ type timer struct {
 	due    int64
 }
 
-// timers is a heap by due time, then offset.
-type timers []timer
-
-func (h timers) Len() int      { return len(h) }
-func (h timers) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
-func (h timers) Less(i, j int) bool {
-	return h[i].due < h[j].due || h[i].due == h[j].due && h[i].offset < h[j].offset
+// compareTimers orders by due time, then by offset.
+func compareTimers(a, b timer) int {
+	if a.due != b.due {
+		return cmp.Compare(a.due, b.due)
+	}
+	return cmp.Compare(a.offset, b.offset)
 }
 
+// timerQueue holds timers in the order of compareTimers. Most are in a sorted list, because taking one from a
+// large heap misses the processor's cache at every level, and a backlog does that for each record.
+type timerQueue struct {
+	sorted []timer
+	recent timerHeap // those that came out of order since the last merge
+}
+
+func (q *timerQueue) len() int { return len(q.sorted) + len(q.recent) }
+
+func (q *timerQueue) push(t timer) {
+	if len(q.sorted) == 0 || compareTimers(q.sorted[len(q.sorted)-1], t) < 0 {
+		q.sorted = append(q.sorted, t)
+		return
+	}
+
+	q.recent.push(t)
+	if len(q.recent) > max(minSorted, q.len()/heapShare) {
+		q.merge()
+	}
+}
+
+// merge moves the recent timers into the sorted list.
+func (q *timerQueue) merge() {
+	slices.SortFunc(q.recent, compareTimers)
+
+	// The list is filled from its end, so no timer is overwritten before it has moved.
+	old, recent := len(q.sorted), len(q.recent)
+	q.sorted = append(q.sorted, q.recent...)
+	for recent > 0 {
+		to := old + recent - 1
+		if old > 0 && compareTimers(q.sorted[old-1], q.recent[recent-1]) > 0 {
+			old--
+			q.sorted[to] = q.sorted[old]
+		} else {
+			recent--
+			q.sorted[to] = q.recent[recent]
+		}
+	}
+	q.recent = nil
+}
+
+func (q *timerQueue) firstIsRecent() bool {
+	return len(q.recent) > 0 && (len(q.sorted) == 0 || compareTimers(q.recent[0], q.sorted[0]) < 0)
+}
+
+// first returns the soonest timer of a queue that is not empty.
+func (q *timerQueue) first() timer {
+	if q.firstIsRecent() {
+		return q.recent[0]
+	}
+	return q.sorted[0]
+}
+
+func (q *timerQueue) dropFirst() {
+	if q.firstIsRecent() {
+		q.recent.pop()
+	} else {
+		q.sorted = q.sorted[1:]
+	}
+}
+
+// dropAll removes the timers for which drop is true.
+func (q *timerQueue) dropAll(drop func(timer) bool) {
+	q.sorted = slices.DeleteFunc(q.sorted, drop)
+	q.recent = slices.DeleteFunc(q.recent, drop)
+	heap.Init(&q.recent)
+}
+
+// shrink frees the memory of the timers that were dropped.
+func (q *timerQueue) shrink() {
+	q.sorted = slices.Clone(q.sorted)
+	q.recent = slices.Clone(q.recent)
+}
+
+// timerHeap is a heap in the order of compareTimers.
+type timerHeap []timer
+
+func (h timerHeap) Len() int           { return len(h) }
+func (h timerHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
+func (h timerHeap) Less(i, j int) bool { return compareTimers(h[i], h[j]) < 0 }
+
 // Push and Pop pass no element, since each would be allocated. See push and pop.
-func (h *timers) Push(any) {}
-func (h *timers) Pop() any {
+func (h *timerHeap) Push(any) {}
+func (h *timerHeap) Pop() any {
 	*h = (*h)[:len(*h)-1]
 	return nil
 }
 
-func (h *timers) push(t timer) {
+func (h *timerHeap) push(t timer) {
 	*h = append(*h, t)
 	heap.Push(h, nil)
 }
 
-func (h *timers) pop() timer {
-	first := (*h)[0]
-	heap.Pop(h)
-	return first
-}
-
-// soonest returns the first n pending records that are due by a time, in order. It changes no heap.
-func (t *table) soonest(n int, until int64, start segment.Offset) (found []segment.Offset) {
-	var next timers // copies, whose key is the shard and the position of the original
-	offer := func(shard, at uint64) {
-		if all := t.shards[shard].timers; at < uint64(len(all)) && all[at].due <= until {
-			next.push(timer{hash{shard, at}, all[at].offset, all[at].due})
-		}
-	}
-	for shard := range uint64(shardCount) {
-		offer(shard, 0)
-	}
-	for len(found) < n && len(next) > 0 {
-		place := next.pop().key
-		s, at := &t.shards[place[0]], place[1]
-		if first := s.timers[at]; first.offset >= start && !s.stale(first) {
-			found = append(found, first.offset)
-		}
-		offer(place[0], 2*at+1)
-		offer(place[0], 2*at+2)
-	}
-	return found
-}
+func (h *timerHeap) pop() { heap.Pop(h) }

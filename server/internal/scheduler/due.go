@@ -2,7 +2,7 @@ package scheduler
 
 import (
 	"context"
-	"sort"
+	"slices"
 
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/keyindex"
@@ -29,6 +29,8 @@ type dueRecords struct {
 	hasSlot bool
 	backlog bool // the last read was not small
 	average int  // the memory of one of its records
+
+	early earlyBuild // reads records, so it ends before they change
 }
 
 // next returns up to n records for a round, and keeps them until drop.
@@ -38,17 +40,24 @@ func (d *dueRecords) next(ctx context.Context, now int64, n int) ([]segment.Reco
 			return nil, err
 		}
 	}
-	n = min(n, len(d.records))
+	return d.after(0, n), nil
+}
+
+// after returns up to n records for a round, from those that follow the first skipped.
+func (d *dueRecords) after(skipped, n int) []segment.Record {
+	records := d.records[skipped:]
+	records = records[:min(n, len(records))]
+
 	size := 0
-	for i, r := range d.records[:n] {
+	for i, r := range records {
 		for _, h := range r.Headers {
 			size += len(h.Key) + len(h.Value)
 		}
 		if size += len(r.Key) + len(r.Value); size > roundBytes && i > 0 {
-			return d.records[:i], nil
+			return records[:i]
 		}
 	}
-	return d.records[:n], nil
+	return records
 }
 
 func (d *dueRecords) read(ctx context.Context, now int64) error {
@@ -83,10 +92,22 @@ func (d *dueRecords) read(ctx context.Context, now int64) error {
 		return err
 	}
 	d.records, d.asOf = make([]segment.Record, len(due.Order)), now
-	for i, offset := range due.Order {
-		d.records[i] = stored[sort.Search(len(stored), func(at int) bool { return stored[at].Offset >= offset })]
-	}
+	putInOrder(d.records, stored, due.Order)
 	return nil
+}
+
+// putInOrder fills ordered with the records of stored, which is sorted by offset, that have these offsets.
+func putInOrder(ordered, stored []segment.Record, order []segment.Offset) {
+	// A search among the offsets alone stays in the processor's cache.
+	offsets := make([]segment.Offset, len(stored))
+	for i := range stored {
+		offsets[i] = stored[i].Offset
+	}
+
+	for i, offset := range order {
+		at, _ := slices.BinarySearch(offsets, offset)
+		ordered[i] = stored[at]
+	}
 }
 
 // drop removes the first n records.
@@ -94,6 +115,8 @@ func (d *dueRecords) drop(n int) { d.records = d.records[n:] }
 
 // dropStale removes the replaced and canceled records among those of a whole round.
 func (d *dueRecords) dropStale(ctx context.Context) error {
+	d.early.drop()
+
 	n := min(roundRecords, len(d.records))
 	current, err := d.index.Current(ctx, d.records[:n])
 	d.drop(n - len(current))
@@ -103,6 +126,7 @@ func (d *dueRecords) dropStale(ctx context.Context) error {
 
 // clear frees the memory.
 func (d *dueRecords) clear() {
+	d.early.drop()
 	if d.hasSlot {
 		<-d.ahead.slots
 	}

@@ -205,12 +205,8 @@ func (p *partition) claimDue(ctx context.Context, target *metadata.Topic) error 
 	if err != nil || len(due) == 0 {
 		return err
 	}
-	keyless := keyindex.KeylessIn(target.Name, p.Configs.Topic(target), p.Host.Meta().View().Registry())
-	records := make([]segment.Record, len(due))
-	for i := range due {
-		records[i] = delivered(&due[i], keyless)
-	}
-	err = p.commit(ctx, due, nil, buildClaims(records, target, p.Configs.Topic(target), p.producer, p.nowMillis()))
+
+	err = p.commit(ctx, due, nil, p.claimsOf(due, target))
 	if void, ok := errors.AsType[*replication.VoidError](err); ok && void.Void.Code == segment.VoidRejected {
 		p.limit = max(len(due)/2, 1) // a client has replaced or canceled one
 		return p.due.dropStale(ctx)
@@ -219,6 +215,23 @@ func (p *partition) claimDue(ctx context.Context, target *metadata.Topic) error 
 		p.due.drop(len(due))
 	}
 	return err
+}
+
+// claimsOf returns the claims of the next due records, and begins to build those that follow them.
+func (p *partition) claimsOf(due []segment.Record, target *metadata.Topic) []claim {
+	r := round{target: target, settings: p.Configs.Topic(target), producer: *p.producer}
+	r.keyless = keyindex.KeylessIn(target.Name, r.settings, p.Host.Meta().View().Registry())
+
+	claims := p.due.early.take(r.of(due))
+	if claims == nil {
+		claims = r.build(due, p.nowMillis())
+	}
+
+	if following := p.due.after(len(due), p.limit); len(following) > 0 {
+		r.producer.Epoch++
+		p.due.early.start(r.of(following), following, p.nowMillis())
+	}
+	return claims
 }
 
 // claimAgain replaces claims for a topic that was recreated, restored or mirrored.
