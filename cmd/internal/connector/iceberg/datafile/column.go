@@ -35,7 +35,7 @@ func (c *columnWriter) addRow(cells []Cell) error {
 			return err
 		}
 	}
-	return c.endPageIfFull()
+	return nil
 }
 
 // addCell adds the levels of a value and, unless it is null, its bytes.
@@ -74,12 +74,7 @@ func (c *columnWriter) addCell(cell *Cell, startsRow bool) error {
 	return nil
 }
 
-func (c *columnWriter) endPageIfFull() error {
-	if c.page.size() < c.pageBytes {
-		return nil
-	}
-	return c.endPage()
-}
+func (c *columnWriter) isPageFull() bool { return c.page.size() >= c.pageBytes }
 
 // endPage moves the open page into the chunk, unless it is empty.
 func (c *columnWriter) endPage() error {
@@ -87,21 +82,44 @@ func (c *columnWriter) endPage() error {
 		return nil
 	}
 
-	encoded, uncompressedBytes, err := encodePage(c.leaf, &c.page)
-	if err != nil {
-		return err
-	}
-	c.chunk.pages = append(c.chunk.pages, encoded)
-	c.chunk.compressedBytes += int64(len(encoded))
-	c.chunk.uncompressedBytes += int64(uncompressedBytes)
-	c.chunk.summary.add(c.leaf, summarize(c.leaf, &c.page))
+	defer c.resetPage()
+	return c.addEncoded(c.leaf.encode(&c.page))
+}
 
+// encodedPage is a page as the file has it. Its summary may refer to the page that it was made of.
+type encodedPage struct {
+	data              []byte
+	uncompressedBytes int
+	summary           summary
+	err               error
+}
+
+// encode changes neither the leaf nor the page.
+func (l *leaf) encode(p *page) (e encodedPage) {
+	e.data, e.uncompressedBytes, e.err = encodePage(l, p)
+	e.summary = summarize(l, p)
+	return e
+}
+
+// addEncoded appends a page to the chunk.
+func (c *columnWriter) addEncoded(e encodedPage) error {
+	if e.err != nil {
+		return e.err
+	}
+
+	c.chunk.pages = append(c.chunk.pages, e.data)
+	c.chunk.compressedBytes += int64(len(e.data))
+	c.chunk.uncompressedBytes += int64(e.uncompressedBytes)
+	c.chunk.summary.add(c.leaf, e.summary)
+	return nil
+}
+
+func (c *columnWriter) resetPage() {
 	c.page.reset()
 	if c.page.capacity() > 2*c.pageBytes {
 		// A large row has grown the buffers, as other rows may do in every other column.
 		c.page = page{}
 	}
-	return nil
 }
 
 // endChunk returns the column's part of the open row group, and starts the next.

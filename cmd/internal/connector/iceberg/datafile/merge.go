@@ -33,6 +33,10 @@ func (w *Writer) appendFile(ctx context.Context, data []byte) (err error) {
 		}
 	}()
 
+	if err := w.pending.keepAtMost(0); err != nil {
+		return err
+	}
+
 	footer, err := readFooter(data)
 	if err != nil {
 		return err
@@ -94,7 +98,10 @@ func (s *sourceFile) copyChunk(ctx context.Context, group *format.RowGroup, from
 		} else {
 			to.addPage(decoded, stored)
 		}
-		if err := to.endPageIfFull(); err != nil {
+		if !to.isPageFull() {
+			continue
+		}
+		if err := to.endPage(); err != nil {
 			return err
 		}
 	}

@@ -36,6 +36,12 @@ func (p *page) reset() {
 	p.values = p.values[:0]
 }
 
+func (p *page) copyFrom(other *page) {
+	p.definitions = append(p.definitions[:0], other.definitions...)
+	p.repetitions = append(p.repetitions[:0], other.repetitions...)
+	p.values = append(p.values[:0], other.values...)
+}
+
 func (p *page) addLevels(l *leaf, repetition, definition byte) {
 	p.definitions = append(p.definitions, definition)
 	if l.repetition > 0 {

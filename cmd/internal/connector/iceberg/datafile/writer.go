@@ -51,6 +51,7 @@ var errFinished = errors.New("the data file is already finished")
 type Writer struct {
 	layout    layout
 	columns   []columnWriter
+	pending   pendingPages
 	openRows  int64 // the rows of the open row group
 	openSize  int64 // its share of Size
 	rowGroups []rowGroup
@@ -98,6 +99,13 @@ func (w *Writer) write(row Row) error {
 			return fmt.Errorf("column %s: %w", column.leaf, err)
 		}
 		row = row[count:]
+
+		if !column.isPageFull() {
+			continue
+		}
+		if err := w.pending.start(column); err != nil {
+			return err
+		}
 	}
 
 	if len(row) > 0 {
@@ -116,7 +124,7 @@ func (w *Writer) countRows(rows int64) error {
 		buffers += int64(column.page.capacity())
 	}
 	w.openRows += rows
-	w.openSize = compressed + buffers
+	w.openSize = compressed + buffers + w.pending.bytes
 
 	large := w.openRows >= rowGroupRows || uncompressed >= rowGroupBytes
 	if large && compressed >= minChunkBytes*int64(len(w.columns)) {
@@ -129,6 +137,10 @@ func (w *Writer) countRows(rows int64) error {
 func (w *Writer) endRowGroup() error {
 	if w.openRows == 0 {
 		return nil
+	}
+
+	if err := w.pending.keepAtMost(0); err != nil {
+		return err
 	}
 
 	group := rowGroup{rows: w.openRows, chunks: make([]chunk, len(w.columns))}
