@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/millrace/millrace/internal/timeutil"
 )
 
 // errHung means that a call of the file system has not returned in time.
@@ -21,20 +23,25 @@ type blockingCalls chan struct{}
 // await runs a call in a goroutine, and gives up on it after a time limit or when ctx ends. The call's
 // context tells it so.
 func await[T any](ctx context.Context, calls blockingCalls, limit time.Duration, what string, call func(context.Context) (T, error)) (T, error) {
+	return awaitGrowing(ctx, calls, func() time.Duration { return limit }, what, call)
+}
+
+// awaitGrowing is await with a time limit that may grow. It asks for the limit again when that has passed.
+func awaitGrowing[T any](ctx context.Context, calls blockingCalls, limit func() time.Duration, what string, call func(context.Context) (T, error)) (T, error) {
 	var none T
 	if err := ctx.Err(); err != nil {
 		return none, err
 	}
 
+	waiting, endWait := withLimit(ctx, limit)
+	defer endWait()
 	select {
 	case calls <- struct{}{}:
-	case <-time.After(limit):
-		return none, fmt.Errorf("%s: %w", what, errHung)
-	case <-ctx.Done():
-		return none, fmt.Errorf("%s: %w: %w", what, errHung, ctx.Err())
+	case <-waiting.Done():
+		return none, gaveUp(ctx, what)
 	}
 
-	limited, cancel := context.WithTimeout(ctx, limit)
+	limited, cancel := withLimit(ctx, limit)
 	defer cancel()
 
 	var value T
@@ -56,10 +63,31 @@ func await[T any](ctx context.Context, calls blockingCalls, limit time.Duration,
 	case <-returned:
 		return value, err
 	case <-time.After(cancelGrace):
+		return none, gaveUp(ctx, what)
 	}
+}
 
+// withLimit returns a context that ends once the time since this call has reached the limit. Its
+// cause is then context.DeadlineExceeded.
+func withLimit(parent context.Context, limit func() time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(parent)
+	began := time.Now()
+
+	go func() {
+		defer cancel(context.DeadlineExceeded)
+		for left := limit(); left > 0; left = limit() - time.Since(began) {
+			if !timeutil.Sleep(ctx, left) {
+				return
+			}
+		}
+	}()
+	return ctx, func() { cancel(nil) }
+}
+
+// gaveUp returns the error of a call for which the caller waits no longer.
+func gaveUp(ctx context.Context, what string) error {
 	if ctx.Err() != nil {
-		return none, fmt.Errorf("%s: %w: %w", what, errHung, ctx.Err())
+		return fmt.Errorf("%s: %w: %w", what, errHung, ctx.Err())
 	}
-	return none, fmt.Errorf("%s: %w", what, errHung)
+	return fmt.Errorf("%s: %w", what, errHung)
 }

@@ -13,6 +13,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -39,6 +40,9 @@ type directory struct {
 	calls   blockingCalls
 	link    func(from, to string) error // os.Link, except in tests
 	sync    func(*os.File) error        // of a file or a directory
+	read    func(path string, position, size int64) ([]byte, error)
+
+	readingBytes atomic.Int64 // of the reads that are waited for
 
 	making sync.Mutex // a writer must not use a new directory before its maker has synced it
 	// written has the top directories that have got an object. If one is missing later, the file system
@@ -51,7 +55,7 @@ func newDirectory(path string, o Options) (Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &directory{root: root, purpose: o.purpose(), calls: make(blockingCalls, maxCalls), link: os.Link, sync: (*os.File).Sync}
+	d := &directory{root: root, purpose: o.purpose(), calls: make(blockingCalls, maxCalls), link: os.Link, sync: (*os.File).Sync, read: readRange}
 	if o.Unsynced {
 		d.sync = func(*os.File) error { return nil }
 	}
@@ -157,14 +161,14 @@ func (d *directory) write(ctx context.Context, name string, data []byte, publish
 // fill writes, syncs and closes a file. It fails if the caller has given up, and may have reused data.
 func (d *directory) fill(ctx context.Context, file *os.File, data []byte) error {
 	defer file.Close()
-	if err := ctx.Err(); err != nil {
+	if err := context.Cause(ctx); err != nil {
 		return err
 	}
 
 	if _, err := file.Write(data); err != nil {
 		return err
 	}
-	return cmp.Or(d.sync(file), file.Close(), ctx.Err())
+	return cmp.Or(d.sync(file), file.Close(), context.Cause(ctx))
 }
 
 // makeParent makes the directories above an object, except one that has vanished.
@@ -216,8 +220,13 @@ func (d *directory) syncDir(path string) error {
 }
 
 func (d *directory) GetRange(ctx context.Context, name string, position, size int64) ([]byte, error) {
-	return await(ctx, d.calls, timeFor(size), "read "+d.path(name), func(context.Context) ([]byte, error) {
-		data, err := readRange(d.path(name), position, size)
+	// Reads that are in flight together share the mount's bandwidth, so each may take the time of all.
+	d.readingBytes.Add(size)
+	defer d.readingBytes.Add(-size)
+	limit := func() time.Duration { return timeFor(d.readingBytes.Load()) }
+
+	return awaitGrowing(ctx, d.calls, limit, "read "+d.path(name), func(context.Context) ([]byte, error) {
+		data, err := d.read(d.path(name), position, size)
 		switch {
 		case !errors.Is(err, fs.ErrNotExist):
 			return data, err

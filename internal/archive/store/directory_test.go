@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 func openDirectory(t *testing.T) *directory {
@@ -107,4 +109,33 @@ func TestAnUnmountDuringAWriteIsNamed(t *testing.T) {
 	if !isMissing(d.path("a")) {
 		t.Error("the directory was made again")
 	}
+}
+
+func TestReadsThatShareASlowMountGetTheTimeOfAll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const reads, size = 16, 4 << 20
+		const atTenMbits = reads * size * 800 * time.Nanosecond
+
+		d := &directory{calls: make(blockingCalls, maxCalls)}
+		d.read = func(string, int64, int64) ([]byte, error) {
+			time.Sleep(atTenMbits)
+			return nil, nil
+		}
+
+		var all errgroup.Group
+		for range reads {
+			all.Go(func() error {
+				_, err := d.GetRange(t.Context(), "a", 0, size)
+				return err
+			})
+		}
+		if err := all.Wait(); err != nil {
+			t.Error(err)
+		}
+
+		if _, err := d.GetRange(t.Context(), "a", 0, size); !errors.Is(err, errHung) {
+			t.Errorf("a single read that takes %v: %v, want that the mount hangs", atTenMbits, err)
+		}
+		time.Sleep(atTenMbits)
+	})
 }
