@@ -164,7 +164,7 @@ func (r *Restore) restoreRecords(ctx context.Context, work *transfer.Work) error
 	return runAll(ctx, archive.ParallelPartitions, last)
 }
 
-// writeBytes bounds the batches on their way to the target. Each is copied twice here, and takes as much of
+// writeBytes bounds the batches on their way to the target. Each is copied here, and takes as much of
 // a broker's memory for requests.
 const writeBytes = 16 << 20
 

@@ -122,6 +122,23 @@ func TestConverterKeepsWhatAConsumerSees(t *testing.T) {
 }
 
 // garbage returns a batch of one record with a valid CRC, which no codec can read.
+// An Importer repeats a write with the page that Convert has changed, from wherever the target's log ends.
+func TestConvertedPageConvertsAsBefore(t *testing.T) {
+	for seed := range uint64(10) {
+		l := randomLog(seed)
+		used := l.page(l.start, 1e9, true)
+
+		for _, frame := range l.frames {
+			from := max(int64(must(segment.DecodeHeader(frame)).BaseOffset), l.start)
+			want, _, _ := (&Converter{End: from, Next: from}).Convert(l.page(l.start, 1e9, true))
+			got, _, err := (&Converter{End: from, Next: from}).Convert(used)
+			if err != nil || !slices.Equal(got, want) {
+				t.Fatalf("seed %d, from offset %d: %d bytes and %v, want %d bytes", seed, from, len(got), err, len(want))
+			}
+		}
+	}
+}
+
 func garbage(base int64) []byte {
 	return seal(segment.Header{BaseOffset: segment.Offset(base), Attributes: 4, NumRecords: 1}, make([]byte, 100))
 }

@@ -38,9 +38,13 @@ func PageOf(piece archive.Piece) Page {
 }
 
 // Write imports what the log lacks below the page's stable offset, all of which the page must have.
-// It leaves the page as it is, so after an error it can be repeated.
+// It takes the producers out of the page's batches. That changes no record, so after an error it can be
+// repeated with the same page.
 func (im *Importer) Write(ctx context.Context, page Page) (err error) {
 	if im.leader == nil {
+		// A request that has failed may still be reading the batches.
+		page.Batches = bytes.Clone(page.Batches)
+
 		var to logReader
 		if to, err = locate(ctx, im.Client, im.Partition, [16]byte{}); err != nil {
 			return err
@@ -49,8 +53,7 @@ func (im *Importer) Write(ctx context.Context, page Page) (err error) {
 			im.leader = nil
 		}
 	}
-	for original := page.Batches; err == nil && im.End < page.Stable; {
-		page.Batches = bytes.Clone(original)
+	for err == nil && im.End < page.Stable {
 		batches, _, fault := (&Converter{End: im.End, Next: im.End}).Convert(page)
 		if fault != nil || len(batches) == 0 {
 			return fmt.Errorf("no batch continues the log at offset %d: %w", im.End, kerr.InvalidRecord)
