@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -188,7 +189,24 @@ func (h *logHandlers) newLookup(ctx context.Context, r *request, topic string, w
 // several requests to the store.
 func (h *logHandlers) answerAll(ctx context.Context, lookups []offsetLookup) {
 	var searches sync.WaitGroup
-	defer searches.Wait()
+	var panicked atomic.Pointer[any]
+	defer func() {
+		searches.Wait()
+		if cause := panicked.Load(); cause != nil {
+			// The connection's goroutine recovers, so the bug ends that connection and not the broker.
+			panic(*cause)
+		}
+	}()
+
+	search := func(lookup *offsetLookup) {
+		defer func() {
+			<-h.archiveSearches
+			if cause := recover(); cause != nil {
+				panicked.Store(&cause)
+			}
+		}()
+		h.answer(ctx, lookup)
+	}
 
 	for i := range lookups {
 		lookup := &lookups[i]
@@ -199,10 +217,7 @@ func (h *logHandlers) answerAll(ctx context.Context, lookups []offsetLookup) {
 
 		select {
 		case h.archiveSearches <- struct{}{}:
-			searches.Go(func() {
-				defer func() { <-h.archiveSearches }()
-				h.answer(ctx, lookup)
-			})
+			searches.Go(func() { search(lookup) })
 		case <-ctx.Done():
 			lookup.fail(kerr.RequestTimedOut.Code)
 		}
