@@ -312,7 +312,8 @@ func (o *produceOptions) open(ctx context.Context, to *destination) (*client.Cli
 		),
 	}
 	if o.rate == 0 && o.inputNeverPauses() {
-		options = append(options, client.WithLinger(fileLinger))
+		// The linger counts toward --timeout.
+		options = append(options, client.WithLinger(min(fileLinger, o.app.Timeout/4)))
 	}
 
 	c, err := o.app.Open(limited, options...)

@@ -18,8 +18,9 @@ import (
 )
 
 const (
-	// receiptQueue is how many records may wait for their line.
-	receiptQueue = 32 << 10
+	// receiptQueue is how many records may wait for their line. It exceeds the client's buffer, since only
+	// a full buffer ends the linger.
+	receiptQueue = 64 << 10
 	// receiptBytes is how large they may be together.
 	receiptBytes = 64 << 20
 )

@@ -299,6 +299,9 @@ func (p *production) outcome(ctx context.Context, err error) error {
 			if p.failed > 0 && p.first == nil {
 				err = fmt.Errorf("%w; %s not sent", err, app.Count(p.failed, "other")+app.Plural(p.failed, " was", " were"))
 			}
+		} else if p.failed == 0 {
+			// The answers came just too late, and by then the reading had stopped.
+			err = app.Late(fmt.Errorf("%w, so any input after the acknowledged records was not sent", errStalled))
 		} else {
 			err = app.Late(fmt.Errorf("%w for %s", errStalled, app.Count(p.failed, "record"))) // none of them was sent
 		}
