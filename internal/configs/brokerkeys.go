@@ -27,7 +27,7 @@ var effectiveBrokerKeys = []configKey{
 	{name: "delete.topic.enable", kind: typeBoolean, value: "true", doc: "Whether topics can be deleted."},
 	{name: "fetch.max.bytes", kind: typeInt, value: "57671680", low: 1024, doc: "The most bytes in the response to one fetch, whatever it asks for."},
 	{name: protocol.FollowerRateKey, kind: typeLong, shared: true, least: capAt(rules.MinThrottle), doc: "How many bytes a second a broker receives as segment files for replicas that are new or far behind. Altered with IncrementalAlterConfigs, for one broker or all; without, millrace.seeding.rate."},
-	{name: "group.initial.rebalance.delay.ms", kind: typeInt, value: "3000", low: anyNumber, least: capAt(0), doc: "How long a new group waits for more members before its first assignment, in milliseconds."},
+	{name: "group.initial.rebalance.delay.ms", kind: typeInt, value: "3000", low: anyNumber, least: capAt(0), doc: "How long a new group waits for more members before its first assignment, in milliseconds. A group of one partition does not."},
 	{name: "group.max.session.timeout.ms", kind: typeInt, value: "1800000", low: anyNumber, least: capAt(1), doc: "The longest session time-out a group member may ask for, in milliseconds."},
 	{name: "group.max.size", kind: typeInt, value: maxInt, low: 1, doc: "The most members of a group."},
 	{name: "group.min.session.timeout.ms", kind: typeInt, value: "6000", low: anyNumber, least: capAt(1), doc: "The shortest session time-out a group member may ask for, in milliseconds."},
