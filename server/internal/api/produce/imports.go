@@ -101,7 +101,6 @@ func (p *Request) prepareImport(ctx context.Context, item *produceItem) *apierro
 	defer func() { p.worked.Add(int64(time.Since(began))) }()
 
 	im, s := item.imported, *p.handler.configs.Topic(item.topic)
-	s.AppendTime = false
 	s.Limits = segment.Limits{MaxBatchBytes: configs.MaxBatchBytes, MaxInflatedBytes: s.InflatedBytes, AllowControl: true, Imported: true}
 	im.end = im.base
 	for rest := item.frame; len(rest) > 0; {

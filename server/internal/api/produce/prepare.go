@@ -69,14 +69,6 @@ func (b *batch) limits() segment.Limits {
 	return limits
 }
 
-// stampAppendTime is the stage that gives a batch the leader's time, if its topic uses that.
-func (b *batch) stampAppendTime() {
-	if b.settings.AppendTime {
-		b.appended = b.now.UnixMilli()
-		segment.SetAppendTime(b.frame, b.appended)
-	}
-}
-
 // checkStoredSize is the stage that rejects a batch that has grown too large in its topic's codec.
 func (b *batch) checkStoredSize() *apierror.Error {
 	if len(b.frame) <= b.settings.Limits.MaxBatchBytes {

@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/configs"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/apierror"
+	"github.com/millrace/millrace/server/internal/network"
 )
 
 // converted returns a batch as a topic without rules for its records would store it.
@@ -133,21 +135,41 @@ func TestStoredCodec(t *testing.T) {
 
 // With LogAppendTime the leader's clock counts, and what the producer says is
 // not judged.
+// The time is read in the order of the requests, although the later one is prepared first here.
 func TestLogAppendTime(t *testing.T) {
-	broker, err := configs.NewBroker(nil)
-	if err != nil {
-		t.Fatal(err)
+	n := newTestNode(t, 1, nil)
+	n.Topic(t, "t", 1, map[string]string{"message.timestamp.type": "LogAppendTime"})
+
+	var pipeline Pipeline
+	session := &network.Session{}
+	begin := func(waitsForFinish bool) *Request {
+		future := segment.Record{Timestamp: time.Now().Add(1000 * time.Hour).UnixMilli(), Value: make([]byte, flushBytes)}
+		body := apitest.ProduceRequest("t", 0, segment.Build([]segment.Record{future}, segment.BuildOptions{}))
+		in := &network.Request{Body: body, Size: flushBytes, Received: time.Now(), Alone: waitsForFinish}
+		return n.handler.Begin(t.Context(), &pipeline, in, n.Caller(session))
 	}
-	settings := broker.Topic(map[string]string{"message.timestamp.type": "LogAppendTime"}, false)
-	future := segment.Build([]segment.Record{{Timestamp: time.Now().Add(1000 * time.Hour).UnixMilli(), Value: bytes.Repeat([]byte("x"), 500)}}, segment.BuildOptions{})
-	now := time.UnixMilli(1_700_000_000_000)
-	got, failure := converted(future, settings, now)
-	if failure != nil {
-		t.Fatal(failure)
+
+	requests := []*Request{begin(true), begin(false)}
+	for requests[1].Worked() == 0 {
+		time.Sleep(time.Millisecond)
 	}
-	h, err := segment.DecodeHeader(got.frame)
-	if err != nil || !h.Attributes.LogAppendTime() || h.MaxTimestamp != now.UnixMilli() || got.appended != now.UnixMilli() || !segment.ChecksumOK(got.frame) {
-		t.Fatalf("%+v, %v, %v", h, got.appended, err)
+	time.Sleep(2 * time.Millisecond)
+
+	last := time.Now().UnixMilli()
+	for i, request := range requests {
+		response, err := request.Finish(t.Context(), session)
+		apitest.Must(t, err)
+		told := response.(*kmsg.ProduceResponse).Topics[0].Partitions[0].LogAppendTime
+
+		frame := n.Cluster.Replica("t", 0).Records.Stored()[i]
+		h, err := segment.DecodeHeader(frame)
+		if err != nil || !h.Attributes.LogAppendTime() || h.MaxTimestamp != told || !segment.ChecksumOK(frame) {
+			t.Fatalf("batch %d: %+v and %v, with the time %d in the response", i, h, err, told)
+		}
+		if told < last || told > time.Now().UnixMilli() {
+			t.Errorf("batch %d has the time %d, want one from %d on", i, told, last)
+		}
+		last = told
 	}
 }
 

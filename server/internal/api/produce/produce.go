@@ -68,6 +68,8 @@ type produceItem struct {
 	// postponed is how many bytes recompression adds, if there was no memory for them; else 0.
 	postponed int64
 	imported  *partitionImport // nil for a producer's batch
+	// usesAppendTime says that the topic gives the batch the leader's time.
+	usesAppendTime bool
 
 	partition routing.Partition
 	term      segment.Term      // the term in which this broker leads the partition
@@ -164,6 +166,13 @@ func (p *Request) enqueue(ctx context.Context, item *produceItem) {
 		}
 		return
 	}
+
+	if item.usesAppendTime {
+		// Batches are prepared side by side, so an earlier reading of the clock could run against their order.
+		item.appended = p.handler.clock.Now().UnixMilli()
+		segment.SetAppendTime(item.frame, item.appended)
+	}
+
 	item.guard.LimitProducers = true
 	item.guard.Refused = p.handler.rejections.before(p.key(item), item.header)
 	item.proposal = item.partition.Propose(ctx, item.frame, item.guard)

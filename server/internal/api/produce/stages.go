@@ -27,9 +27,8 @@ type batch struct {
 	// doubt is how far the right time may be ahead of now, or behind it if negative.
 	doubt time.Duration
 
-	header   segment.Header // as it was sent
-	appended int64          // LogAppendTime in milliseconds, -1 without
-	fresh    bool           // frame is a new buffer, not a part of the request
+	header segment.Header // as it was sent
+	fresh  bool           // frame is a new buffer, not a part of the request
 
 	// These describe a failure.
 	record     int  // the index of the invalid record, or -1
@@ -38,7 +37,7 @@ type batch struct {
 }
 
 func newBatch(frame []byte, settings *configs.Topic, now time.Time) batch {
-	return batch{frame: frame, settings: settings, now: now, began: time.Now(), appended: -1, record: -1}
+	return batch{frame: frame, settings: settings, now: now, began: time.Now(), record: -1}
 }
 
 // prepareItem checks and compresses the batch of one partition, or the batches of an import.
@@ -131,7 +130,6 @@ func (b *batch) convert() *apierror.Error {
 		b.changeable = true
 		return failure
 	}
-	b.stampAppendTime()
 	return b.checkStoredSize()
 }
 
@@ -167,7 +165,7 @@ func (p *Request) keep(item *produceItem, b *batch) {
 	}
 
 	item.frame = b.frame
-	item.appended = b.appended
+	item.usesAppendTime = b.settings.AppendTime
 	if !b.fresh && (p.pooled != nil || 2*len(item.frame) < p.size) {
 		// The log keeps recent batches in memory: the next request must not overwrite
 		// one, and a small one must not keep the whole request alive.
