@@ -124,12 +124,7 @@ func (c *container) download(ctx context.Context, name string, position, size in
 		return nil, azureError{status: response.StatusCode, message: "the response is not the range " + wanted}
 	}
 
-	data := make([]byte, size)
-	if _, err := io.ReadFull(response.Body, data); err != nil {
-		// The connection is broken, which says nothing about the object.
-		return nil, err
-	}
-	return data, nil
+	return receive(ctx, response.Body, size)
 }
 
 func (c *container) Delete(ctx context.Context, name string) error {

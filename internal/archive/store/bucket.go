@@ -6,7 +6,6 @@ import (
 	"crypto/md5"
 	"encoding/base64"
 	"fmt"
-	"io"
 	"net/http"
 	"strings"
 
@@ -173,12 +172,7 @@ func (b *bucket) download(ctx context.Context, name string, position, size int64
 		return nil, err
 	}
 
-	data := make([]byte, size)
-	if _, err := io.ReadFull(body, data); err != nil {
-		// The connection is broken, which says nothing about the object.
-		return nil, err
-	}
-	return data, nil
+	return receive(ctx, body, size)
 }
 
 func (b *bucket) Delete(ctx context.Context, name string) error {

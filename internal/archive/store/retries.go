@@ -137,10 +137,15 @@ func (r *retrier) remedy(found diagnosis) string {
 
 // attempt sends a request once, and reports whether that has used up its own time limit.
 func (r *retrier) attempt(ctx context.Context, bytes int64, request func(context.Context) error) (timedOut bool, err error) {
-	limited, cancel := context.WithTimeout(ctx, r.timeLimit(bytes))
+	limit := r.timeLimit(bytes)
+	progress := &progress{began: time.Now()}
+	limited, cancel := withLimit(ctx, func() time.Duration { return progress.last() + limit })
 	defer cancel()
 
-	err = request(limited)
+	err = request(context.WithValue(limited, progressKey{}, progress))
+	if errors.Is(err, context.Canceled) && ctx.Err() == nil {
+		err = fmt.Errorf("%w: %w", context.Cause(limited), err)
+	}
 	return limited.Err() != nil && ctx.Err() == nil, err
 }
 
