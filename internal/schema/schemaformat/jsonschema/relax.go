@@ -32,6 +32,8 @@ func (c *compiled) relax() {
 			c.relaxUnevaluated(s, incomplete)
 		}
 	}
+
+	c.joinLabelledLists()
 }
 
 // findTooDeep returns the subschemas at which a chain of subschemas for one value closes a cycle or

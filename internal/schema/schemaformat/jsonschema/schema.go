@@ -96,7 +96,7 @@ func (s *Schema) prepare() error {
 	}
 	s.root = c.root
 
-	if len(findTooDeep(c.subschemas)) > 0 || len(c.gaps()) > 0 {
+	if len(findTooDeep(c.subschemas)) > 0 || len(c.gaps()) > 0 || c.hasLabelledLists() {
 		// Relaxing changes the subschemas, which comparisons need as they were written.
 		c, err = s.compile()
 		if err != nil {
