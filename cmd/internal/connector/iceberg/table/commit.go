@@ -22,6 +22,7 @@ type Draft struct {
 	removed []smallFile
 	// written has the names of all its files.
 	written []string
+	uploads uploads // of data files
 	outcome outcome
 }
 
@@ -44,24 +45,33 @@ func (d *Draft) Files() int { return len(d.added) }
 // IsCommitted reports whether the table is known to have the draft's files, also if the hint then failed.
 func (d *Draft) IsCommitted() bool { return d.outcome == published }
 
-// Add finishes and stores a file whose rows are all of one day.
+// Add finishes a file whose rows are all of one day, and begins to store it. The commit waits for that.
 func (d *Draft) Add(ctx context.Context, day int32, file *datafile.Writer) error {
 	data, stats, err := file.Finish()
 	if err != nil {
 		return err
 	}
 
-	path, err := d.put(ctx, dataKind, data)
+	name, err := d.newName(ctx, dataKind, data)
 	if err != nil {
 		return err
 	}
 
-	d.added = append(d.added, describeFile(path, day, len(data), stats))
-	return nil
+	d.added = append(d.added, describeFile(d.table.pathOf(name), day, len(data), stats))
+	return d.uploads.start(ctx, d.table.Store, name, data)
 }
 
 // put stores a file of the draft, and returns its path.
 func (d *Draft) put(ctx context.Context, kind fileKind, data []byte) (string, error) {
+	name, err := d.newName(ctx, kind, data)
+	if err != nil {
+		return "", err
+	}
+	return d.table.pathOf(name), d.table.Store.Put(ctx, name, data)
+}
+
+// newName returns the name for a further file of the draft.
+func (d *Draft) newName(ctx context.Context, kind fileKind, data []byte) (string, error) {
 	t := d.table
 
 	if len(d.written) == 0 {
@@ -73,7 +83,7 @@ func (d *Draft) put(ctx context.Context, kind fileKind, data []byte) (string, er
 
 	name := kind.newName(t.metadata.UUID, d.base+1, data)
 	d.written = append(d.written, name)
-	return t.pathOf(name), t.Store.Put(ctx, name, data)
+	return name, nil
 }
 
 // Commit appends the draft's rows. After an error it may have done so all the same: the caller opens the
@@ -98,6 +108,10 @@ func (d *Draft) Commit(ctx context.Context, a Append) error {
 
 // commit writes the manifests, then the version, then the hint.
 func (d *Draft) commit(ctx context.Context, schema *columns.Schema, position Position, done summary) error {
+	if err := d.uploads.wait(); err != nil {
+		return err
+	}
+
 	t := d.table
 	now := t.Now()
 	next := t.metadata.successor(d.base+1, schema, position, done, now)
@@ -131,6 +145,7 @@ func (d *Draft) commit(ctx context.Context, schema *columns.Schema, position Pos
 // Discard deletes the draft's files, unless a version may have them. A sweep could do that only after the next
 // commit, and until then each failed attempt would take more space.
 func (d *Draft) Discard(ctx context.Context) {
+	d.uploads.abort()
 	if d.outcome != unpublished {
 		return
 	}
