@@ -242,12 +242,13 @@ func (l *tieredLog) blocksAhead(blocks []archive.Extent, at int, read log.Slice)
 		return shortReadAhead
 	}
 
-	previous := blocks[at-1]
+	wasRead := func(back int) bool { return l.a.downloads.blocks.has(keyOf(blocks[max(at-back, 0)])) }
 	switch {
-	case l.a.downloads.blocks.has(keyOf(previous)):
-		// The reader goes through the blocks in order.
+	case wasRead(1) && wasRead(2):
+		// The reader goes through the blocks in order. One block is no sign of that, since clients fetch
+		// once more than they need.
 		return readAhead
-	case int64(read.Next) == blocks[at].End:
+	case wasRead(1), int64(read.Next) == blocks[at].End:
 		// It has read its first block to the end.
 		return shortReadAhead
 	}
