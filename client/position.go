@@ -138,6 +138,9 @@ func resolve(ctx context.Context, adm *kadm.Client, p Position, within map[topic
 				return adm.ListOffsetsAfterMilli(fresh(ctx), max(p.delta, 0), of.topics...)
 			}))
 		})
+		if errors.Is(err, context.DeadlineExceeded) {
+			return nil, fmt.Errorf("search by time: %w; in a tiered topic that reads the archive, and may need a longer timeout", err)
+		}
 		if err != nil {
 			return nil, err
 		}
