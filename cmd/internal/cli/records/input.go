@@ -89,6 +89,16 @@ type input struct {
 	from      io.Reader
 	maxRecord int                              // the topic's max.message.bytes
 	notef     func(format string, args ...any) // prints each format once
+	// isFleeting says that a record's bytes are needed only until the next record is read.
+	isFleeting bool
+}
+
+// keep returns the text of a chunk for a record to point into. It is never nil, so no empty field is null.
+func (in *input) keep(text []byte) []byte {
+	if in.isFleeting && text != nil {
+		return text
+	}
+	return append([]byte{}, text...)
 }
 
 // limit is how many bytes of input one record may take, if it is factor times as long there.

@@ -1,7 +1,6 @@
 package records
 
 import (
-	"bytes"
 	"cmp"
 
 	"github.com/millrace/millrace/internal/recordtext"
@@ -14,7 +13,7 @@ const lineHint = `each line is one object, such as {"key":"k","value":"text"}, a
 // jsonLines reads one object a line.
 func (in *input) jsonLines() recordSource {
 	return in.chunks("\n", in.limit(jsonFactor), func(c chunk) (*inputRecord, error) {
-		r, err := recordtext.ParseJSON(bytes.Clone(c.text)) // the record points into it
+		r, err := recordtext.ParseJSON(in.keep(c.text))
 		if err != nil {
 			return nil, badInput(c.place, err, cmp.Or(recordtext.JSONHint(c.text), lineHint))
 		}

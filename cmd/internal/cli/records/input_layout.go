@@ -52,7 +52,9 @@ type layoutReader struct {
 	ending string // the literal at the end of the layout
 	text   bool   // the layout has no sizes and no binary numbers
 	plain  bool   // its only verbs are %k and %v, without modifiers
-	fields *kgo.RecordReader
+	// oneLine says that the layout describes a record as exactly one line.
+	oneLine bool
+	fields  *kgo.RecordReader
 }
 
 func newLayoutReader(in *input, layout string) (*layoutReader, error) {
@@ -87,6 +89,7 @@ func newLayoutReader(in *input, layout string) (*layoutReader, error) {
 		return strings.IndexByte("TKV", p.verb) >= 0 ||
 			p.modifier == "byte" || strings.HasPrefix(p.modifier, "big") || strings.HasPrefix(p.modifier, "little")
 	})
+	l.oneLine = strings.HasSuffix(l.ending, "\n") && strings.Count(parts.literals(), "\n") == 1
 	l.plain = !slices.ContainsFunc(parts, func(p layoutPart) bool { return p.verb != 0 && p.source != "%k" && p.source != "%v" })
 
 	var err error
@@ -160,7 +163,7 @@ func (l *layoutReader) cut(text []byte) *inputRecord {
 	}
 
 	r := new(inputRecord)
-	rest := append([]byte{}, text...) // No field is null, as it would be in a clone of nothing.
+	rest := l.in.keep(text)
 	last := len(l.parts) - 2
 
 	for i, p := range l.parts[:last+1] {
@@ -190,18 +193,13 @@ func (l *layoutReader) uniqueEnding() bool {
 	return l.ending != "" && !strings.Contains(l.parts[:len(l.parts)-1].literals(), l.ending[len(l.ending)-1:])
 }
 
-// app.OneLine reports whether the layout describes a record as exactly one line.
-func (l *layoutReader) oneLine() bool {
-	return strings.HasSuffix(l.ending, "\n") && strings.Count(l.parts.literals(), "\n") == 1
-}
-
 // oneField reports whether the layout is a single field of text and its ending.
 func (l *layoutReader) oneField() bool { return len(l.parts) <= 2 && l.parts[0].isText() }
 
 // parseChunk deals with blank lines, line endings and byte order marks around parse.
 func (l *layoutReader) parseChunk(c chunk, parse func([]byte) (*inputRecord, error)) (*inputRecord, error) {
 	// In a layout of one field a blank line is an empty field; in the others it is no record.
-	if l.oneLine() && !l.oneField() {
+	if l.oneLine && !l.oneField() {
 		c.text = bytes.TrimPrefix(c.text, []byte(byteOrderMark)) // of a file that was appended
 		for blank, rest, ok := bytes.Cut(c.text, []byte("\n")); ok && isLineBreak(blank); blank, rest, ok = bytes.Cut(rest, []byte("\n")) {
 			c.text = rest
@@ -215,7 +213,7 @@ func (l *layoutReader) parseChunk(c chunk, parse func([]byte) (*inputRecord, err
 		var whole bool
 		c.text, whole = l.cutLastEnding(c.text)
 		switch {
-		case l.oneLine() && bytes.Contains(c.text, []byte("\n")):
+		case l.oneLine && bytes.Contains(c.text, []byte("\n")):
 			if isLineBreak(c.text) {
 				return nil, nil
 			}
@@ -298,7 +296,7 @@ func (l *layoutReader) noteLineEnding(c chunk) {
 	switch {
 	case c.place.number > 1 && !strings.Contains(l.ending, "\n") && bytes.HasPrefix(bytes.TrimPrefix(c.text, []byte("\r")), []byte("\n")):
 		l.in.notef(`%v begins with a line break, which is stored; if records are on lines of their own, end the layout with \n`, c.place)
-	case !l.oneLine(), l.in.encoded && strings.HasSuffix(l.layout, `%v\n`) && bytes.HasSuffix(c.text, []byte("\r")):
+	case !l.oneLine, l.in.encoded && strings.HasSuffix(l.layout, `%v\n`) && bytes.HasSuffix(c.text, []byte("\r")):
 	case !c.terminated && bytes.Contains(bytes.TrimSuffix(c.text, []byte("\r")), []byte("\r")):
 		l.in.notef(`%v holds \r and ends without \n, so it is one record; if \r ends its lines, end the layout with \r`, c.place)
 	case l.leavesCarriageReturn(c.text) && l.parts[len(l.parts)-2].modifier != "base64": // its decoder skips \r

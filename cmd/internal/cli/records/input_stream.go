@@ -33,7 +33,7 @@ func (l *layoutReader) stream(limit int) recordSource {
 		at.number++
 		budget.left = limit
 		if at.number == 1 && isText {
-			if err := l.in.checkEncoding(buffered, l.oneLine()); err != nil {
+			if err := l.in.checkEncoding(buffered, l.oneLine); err != nil {
 				return nil, err
 			}
 		}
@@ -75,7 +75,7 @@ func (l *layoutReader) gaps() []string {
 	switch {
 	case l.parts[0].modifier == "json":
 		return []string{"\n", "\r", " ", "\t"}
-	case l.text && l.oneLine() && !l.oneField():
+	case l.text && l.oneLine && !l.oneField():
 		return []string{"\n", "\r\n"}
 	}
 	return nil
@@ -89,7 +89,7 @@ func isDecimal(p layoutPart) bool {
 // checkKey rejects a key that ran into the next line in search of its separator.
 func (l *layoutReader) checkKey(r *inputRecord) error {
 	for i, p := range l.parts {
-		if p.source == "%k" && l.parts.delimited(i) && l.oneLine() && i+2 < len(l.parts) && bytes.Contains(r.Key, []byte("\n")) {
+		if p.source == "%k" && l.parts.delimited(i) && l.oneLine && i+2 < len(l.parts) && bytes.Contains(r.Key, []byte("\n")) {
 			return fmt.Errorf("%q is missing in its first line", l.parts[i+1].literal)
 		}
 	}

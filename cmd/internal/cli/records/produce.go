@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/klauspost/compress/zstd"
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -256,6 +257,7 @@ func (o *produceOptions) records(files []inputFile, to *destination) *fileReader
 func (o *produceOptions) checkFiles(ctx context.Context, to *destination) (total int64, _ error) {
 	regular := slices.DeleteFunc(slices.Clone(o.files), func(f inputFile) bool { return !f.regular })
 	reader := o.records(regular, to)
+	reader.stdin.isFleeting = true
 	defer reader.close()
 	var checked atomic.Int64
 	defer showProgress(o.app, "checked", 0, checked.Load)()
@@ -310,6 +312,10 @@ func (o *produceOptions) open(ctx context.Context, to *destination) (*client.Cli
 			kgo.RetryBackoffFn(func(int) time.Duration { return retryPause }),
 			kgo.RecordPartitioner(inputPartitioner{}),
 		),
+	}
+	if o.codec == string(client.Zstd) {
+		// This is the brokers' own level. The client's usual one takes longer, and saves little.
+		options = append(options, client.WithKgo(kgo.ProducerBatchCompression(kgo.ZstdCompression().WithLevel(int(zstd.SpeedFastest)))))
 	}
 	if o.rate == 0 && o.inputNeverPauses() {
 		// The linger counts toward --timeout.

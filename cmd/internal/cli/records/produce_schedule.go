@@ -116,7 +116,10 @@ func (d *destination) postpone(r *inputRecord) error {
 // the first.
 func (o *produceOptions) source(ctx context.Context, to *destination) (recordSource, error) {
 	if o.delivery.id == "" {
-		return o.records(o.files, to).next, nil
+		// The client copies each record, so only -o looks at it later.
+		reader := o.records(o.files, to)
+		reader.stdin.isFleeting = o.receipt == nil
+		return reader.next, nil
 	}
 	all, err := o.readAll(ctx, to, func(before []*inputRecord, r *inputRecord) error {
 		if len(before) == 0 {
