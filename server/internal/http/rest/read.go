@@ -25,7 +25,9 @@ const (
 	defaultLimit = 1000
 	// pageBytes ends a page with the record that reaches it.
 	pageBytes = 1 << 20
-	maxWait   = time.Minute
+	// largePageBytes is the size from which a page gets the room of a full one.
+	largePageBytes = 64 << 10
+	maxWait        = time.Minute
 	// pageTime ends a page whose leaders are slow, or whose caller is throttled.
 	pageTime = 15 * time.Second
 
@@ -236,6 +238,11 @@ func (p *page) Record(record *kgo.Record) error {
 	}
 	if !matches {
 		return nil
+	}
+
+	if p.out.Len() > largePageBytes && p.out.Cap() < pageBytes {
+		// To double the buffer again and again would allocate four times the page.
+		p.out.Grow(pageBytes + largePageBytes - p.out.Len())
 	}
 
 	err = p.appendLine(decoded)
