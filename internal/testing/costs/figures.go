@@ -94,7 +94,9 @@ func (r Result) Growths() (found []string) {
 		best := slices.Min(r.Current.values(f))
 		worstBefore := slices.Max(r.Release.values(f))
 
-		if d.noise > 0 && best > worstBefore*allowedGrowth+d.noise {
+		allowed := allowedGrowth * max(accepted[count{r.Load, f}], 1)
+
+		if d.noise > 0 && best > worstBefore*allowed+d.noise {
 			found = append(found, fmt.Sprintf("%s: %q has grown from at most %s to at least %s",
 				r.Load, d.title, number(worstBefore/d.unit), number(best/d.unit)))
 		}

@@ -3,6 +3,8 @@ package costs
 import (
 	"strings"
 	"testing"
+
+	"github.com/millrace/millrace/internal/testing/released"
 )
 
 // turnsOf returns turns that have measured only one figure.
@@ -34,6 +36,20 @@ func TestOnlyACountThatHasGrownByATenthFails(t *testing.T) {
 		if growths := r.Growths(); (len(growths) > 0) != test.hasGrown {
 			t.Errorf("%s: the growths are %q", test.name, growths)
 		}
+	}
+}
+
+func TestAcceptedGrowthsHaveALimitAndAnEnd(t *testing.T) {
+	grows := func(to float64) bool {
+		r := Result{Load: "Run", Release: turnsOf(Requests, 1000), Current: turnsOf(Requests, to)}
+		return len(r.Growths()) > 0
+	}
+	if grows(1300) || !grows(1500) {
+		t.Errorf("an accepted growth fails: %t; a larger one fails: %t", grows(1300), grows(1500))
+	}
+
+	if last := released.Last().Name; last != AcceptedAgainst {
+		t.Errorf("the last release is %s: empty the list of accepted growths, and name that release", last)
 	}
 }
 

@@ -33,13 +33,14 @@ var loads = []load{
 
 	{name: "produce", run: (*turn).produceFile, beside: "kcat produce"},
 	{name: "consume", run: func(t *turn) { t.consumeAll(t.cluster) }, beside: "franz-go fetch"},
+	{name: "consume -f json", run: func(t *turn) { t.consumeAll(t.cluster, "-f", "json") }, beside: "consume"},
 	{name: "topic describe", run: func(t *turn) { t.print(t.cluster, "topic", "describe", backlog) }},
 	{name: "consume -n 1", run: (*turn).consumeOne, beside: "topic describe"},
 	{name: "search --text", run: func(t *turn) { t.searchFirst("--text", `"order":`+firstOrder+`,`) }, beside: "consume"},
 	{name: "search --filter", run: func(t *turn) { t.searchFirst("--filter", "value.order == "+firstOrder) }, beside: "search --text"},
 
 	{name: "HTTP produce", run: (*turn).postNDJSON, beside: "franz-go produce"},
-	{name: "HTTP read", run: (*turn).getRecords, beside: "consume"},
+	{name: "HTTP read", run: (*turn).getRecords, beside: "consume -f json"},
 	{name: "console pages", run: (*turn).openPages},
 
 	{name: "webhook", run: (*turn).callWebhook},
@@ -111,8 +112,8 @@ func (t *turn) requireLines(text []byte, want int) {
 	}
 }
 
-func (t *turn) consumeAll(cluster *localcluster.Cluster) {
-	t.requireLines(t.print(cluster, "consume", backlog, "-e"), len(t.orders.values))
+func (t *turn) consumeAll(cluster *localcluster.Cluster, flags ...string) {
+	t.requireLines(t.print(cluster, append([]string{"consume", backlog, "-e"}, flags...)...), len(t.orders.values))
 }
 
 func (t *turn) consumeOne() {
