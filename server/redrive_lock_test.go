@@ -44,7 +44,7 @@ func onLockCluster(t *testing.T, minSession string, test func(*testing.T, *rpcCl
 			cluster.configs[i].Settings["group.min.session.timeout.ms"] = minSession
 		}
 		cluster.open(0, 1, 2)
-		createTopic1(t, cluster.client(), "t", 1, 3)
+		createTopic1(t, cluster.client(), "t", 2, 3) // a group of one partition has no initial delay
 		topics, err := kadm.NewClient(cluster.client()).ListTopics(t.Context(), "t")
 		apitest.Must(t, cmp.Or(err, topics.Error()))
 		test(t, cluster, topics["t"].ID)
