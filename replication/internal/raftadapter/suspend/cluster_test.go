@@ -119,7 +119,8 @@ func TestResumedFollowerKnowsItsLeaderAndTouchesNoFile(t *testing.T) {
 
 func TestNewLeaderCountsAFollowerWhoseResponseIsOnItsWay(t *testing.T) {
 	whenSuspended(t, func(g group) {
-		release := testutil.Stall(g.T, g.Nodes[2].FS, "/quiet/")
+		// The follower cannot even store the term. It would otherwise accept a first request without entries.
+		release := testutil.Stall(g.T, g.Nodes[2].FS, "/")
 		defer release()
 		testutil.Must(g, g.Nodes[0].Move(g.topic, 0, 2))
 
