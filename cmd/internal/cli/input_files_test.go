@@ -38,6 +38,7 @@ func TestProduceFromFiles(t *testing.T) {
 	inDirWith(t, map[string]string{
 		"open": "a:1\nb:2", "marked": "\ufeffc:3\n", "packed": packed, "empty": "",
 		"bad": "x:1\ny\n", "cut": packed[:len(packed)-4], "wide": "\xff\xfea\x00", "zip": "PK\x03\x04:",
+		"tgz": gzipped("name" + strings.Repeat("\x00", 253) + "ustar  \x00a:1\n"),
 	})
 	produce := func(files ...string) outcome {
 		return run(t, "e:5", append([]string{"produce", "filed", "-f", `%k:%v\n`}, files...)...)
@@ -45,6 +46,7 @@ func TestProduceFromFiles(t *testing.T) {
 	produce("open", "gone", ".", "-", "-").expect(t, app.ExitUsage, `"gone"`, "it is a directory", "- is given twice")
 	for file, message := range map[string]string{
 		"bad": `bad line 2: ":" is missing`, "cut": "gzip data is damaged", "wide": "wide is UTF-16", "zip": "zip is a zip archive",
+		"tgz": "tgz is a tar archive",
 	} {
 		produce("open", "-", file).expect(t, app.ExitError, "produced 0 records", message)
 	}

@@ -173,13 +173,26 @@ func (in *input) checkEncoding(r *bufio.Reader, lines bool) error {
 			return reject(f.name, f.converter)
 		}
 	}
-	if start, _ := r.Peek(r.Buffered()); lines {
-		if name := unmarkedUTF16(start); name != "" {
-			return reject(name, "iconv -f "+name+" -t UTF-8")
-		}
+
+	start, _ := r.Peek(r.Buffered())
+	if isTar(start) {
+		hint := "unpack it first: tar -xOf " + app.ShellWord(cmp.Or(in.name, "FILE")) + " | millrace produce ..."
+		return app.Advise(errors.New(cmp.Or(in.name, "the input")+" is a tar archive, not text"), hint).Named(app.CodeInput)
 	}
+	if name := unmarkedUTF16(start); lines && name != "" {
+		return reject(name, "iconv -f "+name+" -t UTF-8")
+	}
+
 	skipPrefix(r, byteOrderMark)
 	return nil
+}
+
+// isTar reports whether the input begins with the header of a tar archive, in the form of POSIX or of GNU.
+func isTar(start []byte) bool {
+	const magicAt = 257
+
+	magic := start[min(magicAt, len(start)):]
+	return bytes.HasPrefix(magic, []byte("ustar\x00")) || bytes.HasPrefix(magic, []byte("ustar  \x00"))
 }
 
 // unmarkedUTF16 names the encoding if the start of the input is lines of text in UTF-16. A zero byte alone
