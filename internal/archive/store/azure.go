@@ -37,7 +37,8 @@ func newContainer(location string, o Options) (Store, error) {
 		return nil, err
 	}
 	c := &container{azureAddress: a, location: location, transport: o.Transport}
-	c.retries = retrier{purpose: a.purpose, service: a}
+	c.retries = retrier{purpose: a.purpose, service: a, retrying: o.Retrying}
+	c.retries.telling.Interval = tellInterval
 
 	c.keys, c.retries.keyFileProblem, err = o.azureKeys(a)
 	if err != nil {

@@ -29,7 +29,8 @@ func newBucket(location string, o Options) (Store, error) {
 		return nil, err
 	}
 	b := &bucket{address: a, location: location}
-	b.retries = retrier{purpose: a.purpose, service: a}
+	b.retries = retrier{purpose: a.purpose, service: a, retrying: o.Retrying}
+	b.retries.telling.Interval = tellInterval
 
 	b.keys, b.retries.keyFileProblem, err = o.keys()
 	if err != nil {

@@ -102,6 +102,26 @@ func TestAnOutageIsNoLoss(t *testing.T) {
 	})
 }
 
+func TestAnOutageIsToldWhileItLasts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		back := time.Now().Add(tellInterval + 15*time.Second)
+		s := mock(func(w http.ResponseWriter, _ *http.Request) {
+			if time.Now().Before(back) {
+				w.WriteHeader(http.StatusServiceUnavailable)
+			}
+		}).open(t, "")
+
+		var told []string
+		retries := &s.(*bucket).retries
+		retries.retrying = func(problem string) { told = append(told, problem) }
+		retries.worked.Store(true)
+
+		if err := s.Put(t.Context(), "x", []byte("data")); err != nil || len(told) != 2 || !strings.Contains(told[0], "write") {
+			t.Errorf("got %v after the notes %q, want success after two", err, told)
+		}
+	})
+}
+
 func TestKeyFiles(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "keys")
 	const clean = "AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=a/b+c=\n"

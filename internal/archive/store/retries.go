@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/time/rate"
 )
 
 const (
@@ -17,6 +19,10 @@ const (
 	newKeysTimeout = 5 * time.Second
 	// updateTimeout outlasts the 70 seconds that Azure allows an update of its metadata service.
 	updateTimeout = 75 * time.Second
+
+	// A request that has failed for tellAfter is told of, unless another was within tellInterval.
+	tellAfter    = 2 * time.Second
+	tellInterval = 30 * time.Second
 )
 
 // shouldRepeat decides on a request that has failed several times, and for some time.
@@ -51,6 +57,8 @@ type retrier struct {
 	keyFileProblem keyFileProblem
 	// forgetKeys has the next request fetch its keys anew.
 	forgetKeys func()
+	retrying   func(problem string) // may be nil
+	telling    rate.Sometimes
 
 	worked atomic.Bool // a request has succeeded
 }
@@ -111,6 +119,10 @@ func (r *retrier) do(ctx context.Context, verb, name string, bytes int64, reques
 				return &outageError{problem}
 			}
 			return errors.New(problem)
+		}
+
+		if r.retrying != nil && ctx.Err() == nil && time.Since(failingSince) >= tellAfter {
+			r.telling.Do(func() { r.retrying(problem) })
 		}
 
 		select {

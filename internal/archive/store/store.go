@@ -94,6 +94,8 @@ type Options struct {
 	Table bool
 	// Unsynced keeps a directory from syncing, for the archive of data that is thrown away.
 	Unsynced bool
+	// Retrying, unless nil, is told now and then why requests are being repeated. It is called concurrently.
+	Retrying func(problem string)
 
 	roleEndpoint string // tests set it to their mock
 }

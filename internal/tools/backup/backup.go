@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/archive/store"
@@ -35,6 +36,8 @@ type saver struct {
 	task
 	work   *transfer.Work
 	writer *archive.Writer // nil until the cluster has passed the checks
+	// slots bounds the partitions that have the memory of a fetch and of a chunk.
+	slots *semaphore.Weighted
 
 	// Tests lower these.
 	pollInterval time.Duration // between two reads of a partition that has an open transaction
@@ -46,7 +49,8 @@ func newSaver(o Options, work *transfer.Work) (*saver, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &saver{task: t, work: work, pollInterval: 200 * time.Millisecond, noteAfter: 5 * time.Second}, nil
+	slots := semaphore.NewWeighted(transfer.Parallel)
+	return &saver{task: t, work: work, slots: slots, pollInterval: 200 * time.Millisecond, noteAfter: 5 * time.Second}, nil
 }
 
 // take writes the backup, and reads it back.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/millrace/millrace/internal/archive"
@@ -19,6 +20,8 @@ const (
 	transactionWait = 16 * time.Minute
 	// maxReads is how often a backup begins one partition, or reads the groups' offsets.
 	maxReads = 3
+	// smallPartitionBytes is the size up to which a partition is uploaded without one of the saver's slots.
+	smallPartitionBytes = 256 << 10
 )
 
 // saveTopics reads the ends of some topics, and uploads their records. It leaves out those that are
@@ -49,7 +52,7 @@ func (s *saver) saveTopics(ctx context.Context, known topicSet, names []string) 
 		}
 	}
 
-	if err := runAll(ctx, transfer.Parallel, jobs); err != nil {
+	if err := runAll(ctx, archive.ParallelPartitions, jobs); err != nil {
 		return nil, err
 	}
 	return slices.DeleteFunc(all, func(t archive.Topic) bool { return s.deleted.has(t.Name) }), nil
@@ -130,12 +133,23 @@ func (s *saver) savePartition(ctx context.Context, t *transfer.Listed, from copi
 // uploadOnce reads a partition from its start, with a copy of the exporter. It also returns how long
 // the reading took, which is 0 if one fetch had all.
 func (s *saver) uploadOnce(ctx context.Context, from copier.Exporter, reached func(int64)) (_ archive.Partition, took time.Duration, _ error) {
+	if err := s.slots.Acquire(ctx, 1); err != nil {
+		return archive.Partition{}, 0, err
+	}
+	freeSlot := sync.OnceFunc(func() { s.slots.Release(1) })
+	defer freeSlot()
+
 	var to *archive.PartitionWriter
 	began := time.Now()
 	for !from.Done {
 		batches, err := s.nextBatches(ctx, &from)
 		if err != nil {
 			return archive.Partition{}, 0, err
+		}
+
+		if to == nil && from.Done && len(batches) <= smallPartitionBytes {
+			// It takes little memory, and only waits for the store from here on.
+			freeSlot()
 		}
 
 		if to == nil {

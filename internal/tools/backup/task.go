@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/time/rate"
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/ops"
@@ -39,11 +40,12 @@ type Options struct {
 
 // task is one cluster, and what the user has selected for a backup of it or a restore into it.
 type task struct {
-	cluster   *transfer.Cluster
-	selection transfer.Selection
-	noSchemas bool
-	note      func(string)
-	deleted   *nameSet // the topics that were deleted while the task worked on them
+	cluster    *transfer.Cluster
+	selection  transfer.Selection
+	noSchemas  bool
+	note       func(string)
+	deleted    *nameSet // the topics that were deleted while the task worked on them
+	retryNotes *rate.Sometimes
 }
 
 func newTask(side transfer.Side, o Options) (task, error) {
@@ -51,11 +53,12 @@ func newTask(side transfer.Side, o Options) (task, error) {
 		return task{}, err
 	}
 	return task{
-		cluster:   &transfer.Cluster{Side: side, Client: o.Cluster, Timeout: o.Timeout},
-		selection: transfer.NewSelection(o.Topics, o.Exclude, o.Groups),
-		noSchemas: o.NoSchemas,
-		note:      o.Note,
-		deleted:   &nameSet{names: map[string]bool{}},
+		cluster:    &transfer.Cluster{Side: side, Client: o.Cluster, Timeout: o.Timeout},
+		selection:  transfer.NewSelection(o.Topics, o.Exclude, o.Groups),
+		noSchemas:  o.NoSchemas,
+		note:       o.Note,
+		deleted:    &nameSet{names: map[string]bool{}},
+		retryNotes: &rate.Sometimes{Interval: retryNoteInterval},
 	}, nil
 }
 
@@ -82,6 +85,13 @@ var finalErrors = []error{
 	kerr.TopicAuthorizationFailed, kerr.InvalidRecord, kerr.MessageTooLarge,
 }
 
+// A step that has failed for retryNoteAfter gets a note, unless another has within retryNoteInterval. An
+// election takes less.
+const (
+	retryNoteAfter    = 5 * time.Second
+	retryNoteInterval = 30 * time.Second
+)
+
 // persist repeats a step on a topic for six times the timeout, so that hours of work outlast a broker's restart.
 func (t task) persist(ctx context.Context, topic topicRef, what string, step func(context.Context) error) error {
 	began := time.Now()
@@ -103,6 +113,10 @@ func (t task) persist(ctx context.Context, topic topicRef, what string, step fun
 		if final || tooLate || !timeutil.Sleep(ctx, wait) {
 			return t.cluster.Side.Failed(what, transfer.Rejection(err, "")).
 				Advise("when that is mended, repeat the command; --exclude leaves a topic out")
+		}
+
+		if time.Since(began) > retryNoteAfter {
+			t.retryNotes.Do(func() { t.notef("trying again to %s: %v", what, transfer.Rejection(err, "")) })
 		}
 	}
 }

@@ -30,7 +30,10 @@ func (l *location) withURL(c *cobra.Command, run func(*cobra.Command) error) *co
 	c.Args = app.Exactly(1, "a directory or an s3:// or azure:// URL")
 	c.ValidArgsFunction = app.ByPosition(app.CompleteDirs)
 	c.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		if l.store, err = store.Open(args[0], store.Options{Credentials: l.credentials, Getenv: l.app.Getenv}); err != nil {
+		options := store.Options{Credentials: l.credentials, Getenv: l.app.Getenv}
+		options.Retrying = func(problem string) { l.tell("note: trying again to " + problem) }
+
+		if l.store, err = store.Open(args[0], options); err != nil {
 			return app.Usagef("%s", err)
 		}
 		return l.explain(cmd.Context(), run(cmd))
