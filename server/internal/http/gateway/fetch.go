@@ -45,6 +45,7 @@ type fetch struct {
 	node   metadata.NodeID
 	parts  map[int32]*fetchPart
 	wait   time.Duration
+	bytes  int32 // at most fetchBytes
 	memory int64
 }
 
@@ -59,7 +60,7 @@ type fetchPart struct {
 
 // fetch fills in the result of f.
 func (t *Topic) fetch(ctx context.Context, f *fetch) {
-	request := ops.Fetch{Committed: true, PartitionBytes: fetchBytes, MaxBytes: fetchBytes, Wait: f.wait}
+	request := ops.Fetch{Committed: true, PartitionBytes: f.bytes, MaxBytes: f.bytes, Wait: f.wait}
 	for partition, part := range f.parts {
 		request.Reads = append(request.Reads, ops.Read{Topic: t.Name(), TopicID: t.meta.ID, Partition: partition, Offset: part.from})
 	}

@@ -30,15 +30,16 @@ type Visitor interface {
 // Reader reads committed records and moves a cursor. It has one fetch in flight for each leader. One
 // goroutine at a time may use it, and must close it.
 type Reader struct {
-	topic    *Topic
-	cursor   *Cursor
-	states   []rangeState // of cursor.ranges
-	ctx      context.Context
-	cancel   context.CancelFunc
-	fetching map[metadata.NodeID]bool
-	results  chan *fetch
-	begun    bool
-	held     int64 // the memory of the last result, whose records the caller may still be writing
+	topic     *Topic
+	cursor    *Cursor
+	states    []rangeState // of cursor.ranges
+	ctx       context.Context
+	cancel    context.CancelFunc
+	fetching  map[metadata.NodeID]bool
+	results   chan *fetch
+	begun     bool
+	nextBytes int32 // the limit of the next fetches
+	held      int64 // the memory of the last result, whose records the caller may still be writing
 }
 
 type rangeState struct {
@@ -50,8 +51,16 @@ type rangeState struct {
 // NewReader returns a Reader that moves the cursor, until ctx ends.
 func (t *Topic) NewReader(ctx context.Context, c *Cursor) *Reader {
 	r := &Reader{topic: t, cursor: c, states: make([]rangeState, len(c.ranges)), fetching: map[metadata.NodeID]bool{}, results: make(chan *fetch)}
+	r.nextBytes = fetchBytes
 	r.ctx, r.cancel = context.WithCancel(ctx)
 	return r
+}
+
+// Expect says that the caller will stop after about so many records. The fetches then begin small, and
+// grow fourfold with each response.
+func (r *Reader) Expect(records int64) {
+	const leastBytes, recordBytes = 16 << 10, 256
+	r.nextBytes = int32(min(max(records*recordBytes, leastBytes), fetchBytes))
 }
 
 // Close ends the fetches in flight. It may be called again.
@@ -103,6 +112,7 @@ func (r *Reader) Poll(wait time.Duration, v Visitor) error {
 	case f := <-r.results:
 		delete(r.fetching, f.node)
 		r.held = f.memory
+		r.nextBytes = min(4*f.bytes, fetchBytes)
 		for _, part := range f.parts {
 			r.states[part.index].atEnd = false // for CaughtUp, if the visitor stops before this part
 		}
@@ -153,7 +163,7 @@ func (r *Reader) startFetches() (paused bool, err error) {
 			}
 		case !r.fetching[node]:
 			if fetches[node] == nil {
-				fetches[node] = &fetch{node: node, parts: map[int32]*fetchPart{}, wait: fetchWait}
+				fetches[node] = &fetch{node: node, parts: map[int32]*fetchPart{}, wait: fetchWait, bytes: r.nextBytes}
 			}
 			if !s.atEnd {
 				fetches[node].wait = 0

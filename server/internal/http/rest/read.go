@@ -126,6 +126,8 @@ func getRecords(c *call) error {
 		stream{r}.serve()
 		return nil
 	}
+
+	r.reader.Expect(cmp.Or(r.limit, defaultLimit))
 	return (&page{read: r}).serve(wait)
 }
 
