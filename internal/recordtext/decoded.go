@@ -32,7 +32,8 @@ func (f jsonFields) shown() (both [2]schemas.Shown, err error) {
 // shownPart is shown for one part.
 func (f jsonFields) shownPart(part schemas.Part, avroJSON bool) (schemas.Shown, error) {
 	idField, messageField := schemas.IDFields[part], schemas.MessageFields[part]
-	id, message := f.get(idField), f.get(messageField)
+	id := f.get(idField)
+	message := f.get(messageField)
 
 	switch {
 	case isNull(id) && !isNull(message):

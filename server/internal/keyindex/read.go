@@ -208,7 +208,8 @@ func (x *Index) Stats() Stats {
 	s := Stats{NextDue: math.MaxInt64, Changed: x.moved}
 	for i := range x.table.shards {
 		shard := &x.table.shards[i]
-		if s.Keys += len(shard.versions); shard.timers.len() > 0 {
+		s.Keys += len(shard.versions)
+		if shard.timers.len() > 0 {
 			s.NextDue = min(s.NextDue, shard.timers.first().due)
 		}
 	}

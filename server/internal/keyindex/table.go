@@ -130,7 +130,8 @@ func (s *shard) tidy() {
 	if s.peak > 16 && len(s.versions) < s.peak/3 {
 		kept := make(map[hash]segment.Offset, len(s.versions))
 		maps.Copy(kept, s.versions)
-		s.versions, s.peak = kept, len(kept)
+		s.versions = kept
+		s.peak = len(kept)
 		s.timers.shrink()
 	}
 }

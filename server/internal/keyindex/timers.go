@@ -56,7 +56,8 @@ func (q *timerQueue) merge() {
 	slices.SortFunc(q.recent, compareTimers)
 
 	// The list is filled from its end, so no timer is overwritten before it has moved.
-	old, recent := len(q.sorted), len(q.recent)
+	old := len(q.sorted)
+	recent := len(q.recent)
 	q.sorted = append(q.sorted, q.recent...)
 	for recent > 0 {
 		to := old + recent - 1

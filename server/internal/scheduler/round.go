@@ -21,7 +21,8 @@ type round struct {
 
 // of returns the round with these records.
 func (r round) of(due []segment.Record) round {
-	r.first, r.count = &due[0], len(due)
+	r.first = &due[0]
+	r.count = len(due)
 	return r
 }
 

@@ -96,7 +96,8 @@ type input struct {
 // keep returns the text of a chunk for a record to point into. It is never nil, so no empty field is null.
 func (in *input) keep(text []byte) []byte {
 	if in.isFleeting && text != nil {
-		return text
+		// The next chunks follow it in the same buffer.
+		return slices.Clip(text)
 	}
 	return append([]byte{}, text...)
 }

@@ -88,8 +88,12 @@ func isDecimal(p layoutPart) bool {
 
 // checkKey rejects a key that ran into the next line in search of its separator.
 func (l *layoutReader) checkKey(r *inputRecord) error {
+	if !l.oneLine || !bytes.Contains(r.Key, []byte("\n")) {
+		return nil
+	}
+
 	for i, p := range l.parts {
-		if p.source == "%k" && l.parts.delimited(i) && l.oneLine && i+2 < len(l.parts) && bytes.Contains(r.Key, []byte("\n")) {
+		if p.source == "%k" && l.parts.delimited(i) && i+2 < len(l.parts) {
 			return fmt.Errorf("%q is missing in its first line", l.parts[i+1].literal)
 		}
 	}
