@@ -12,7 +12,7 @@ import (
 )
 
 // BenchmarkArchiveCost separates what producers pay for the archive from what they pay for the store
-// of BenchmarkProduceAndRestore, which copies each chunk into the brokers' heap and keeps it there.
+// of BenchmarkProduce, which copies each chunk into the brokers' heap and keeps it there.
 // The store here forgets the chunks. The processor time includes the sync after the last write.
 func BenchmarkArchiveCost(b *testing.B) {
 	all := ratios{}

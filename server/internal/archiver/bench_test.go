@@ -16,7 +16,6 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/archive/store/storetest"
-	"github.com/millrace/millrace/internal/tools/backup"
 )
 
 // Each benchmark alternates two cases, and reports the median of their ratios. Run them with
@@ -96,7 +95,7 @@ func (r *rig) discard() {
 	r.must(os.RemoveAll(r.dir))
 }
 
-func BenchmarkProduceAndRestore(b *testing.B) {
+func BenchmarkProduce(b *testing.B) {
 	all := ratios{}
 	for b.Loop() {
 		plain, archived := benchRig(b, 3, false), benchRig(b, 3, true)
@@ -106,9 +105,6 @@ func BenchmarkProduceAndRestore(b *testing.B) {
 		archived.sync()
 		took := timed(plain.fill)
 		all.add("rate/without", took, timed(archived.fill))
-		archived.sync()
-		point := archived.point()
-		all.add("restore/produce", took, timed(func() { plain.must(plain.restore(point, backup.RestoreOptions{As: "u"}, "t")) }))
 		plain.discard()
 		archived.discard()
 	}

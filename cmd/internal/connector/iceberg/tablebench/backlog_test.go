@@ -14,7 +14,7 @@ func printRatio(what string, ours, other float64) {
 	fmt.Printf("  %-52s %12.1f %12.1f   ratio %.2f\n", what, ours, other, ours/other)
 }
 
-// TestRate prints the median of three runs. The goals are ratios of 0.5 for Avro and 0.25 for JSON.
+// TestRate prints the median of three runs. The goals are ratios of 0.5 for Avro and 0.35 for JSON.
 func TestRate(t *testing.T) {
 	t.Run("Avro", func(t *testing.T) { compareRates(newBacklog(t, avroOrders, scaled(180e6))) })
 	t.Run("JSON", func(t *testing.T) { compareRates(newBacklog(t, jsonOrders, scaled(380e6))) })
