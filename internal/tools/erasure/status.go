@@ -49,7 +49,7 @@ func (e *Eraser) List(ctx context.Context) ([]Listed, error) {
 	return slices.SortedFunc(maps.Values(byNumber), func(a, b Listed) int { return cmp.Compare(a.Erasure, b.Erasure) }), nil
 }
 
-// Status is what the brokers' disks may still have of an erasure's records.
+// Status says where an erasure's records may still be.
 type Status struct {
 	// Replicas are those of the brokers that have answered.
 	Replicas []Replica `json:"replicas"`
@@ -57,6 +57,8 @@ type Status struct {
 	Unknown []UnknownBroker `json:"unknown_brokers"`
 	// Leftovers are files that no erasure reads, and that only an operator removes.
 	Leftovers []Leftover `json:"leftovers"`
+	// Holders are those that the cluster knows of.
+	Holders []Holder `json:"holders"`
 }
 
 // Replica is the state of one replica.
@@ -128,7 +130,7 @@ func combine(first *tags.ErasureStatus, answers []brokerAnswer) Status {
 		}
 	}
 
-	all := Status{Replicas: []Replica{}, Unknown: []UnknownBroker{}, Leftovers: []Leftover{}}
+	all := Status{Replicas: []Replica{}, Unknown: []UnknownBroker{}, Leftovers: []Leftover{}, Holders: []Holder{}}
 	for i, answer := range answers {
 		broker := first.Brokers[i]
 		if reason := answer.whyUnknown(orders); reason != "" {
@@ -170,11 +172,28 @@ func (s Status) Pending() []Replica {
 	return slices.DeleteFunc(slices.Clone(s.Replicas), func(r Replica) bool { return r.Pending == "" })
 }
 
-// IsSettled reports whether every broker has carried out the erasure. Only leftovers may then have its records.
-func (s Status) IsSettled() bool { return len(s.Unknown) == 0 && len(s.Pending()) == 0 }
+// whyUnsettled returns the first thing that has yet to carry out the erasure, or "".
+func (s Status) whyUnsettled() string {
+	if len(s.Unknown) > 0 {
+		return s.Unknown[0].String()
+	}
+	if replicas := s.Pending(); len(replicas) > 0 {
+		return replicas[0].String()
+	}
+	if holders := s.holdersThatAre(Pending); len(holders) > 0 {
+		return holders[0].Name + ": " + holders[0].State
+	}
+	return ""
+}
 
-// IsClean reports whether no broker's disk has the erasure's records.
-func (s Status) IsClean() bool { return s.IsSettled() && len(s.Leftovers) == 0 }
+// IsSettled reports whether every broker and holder has carried out the erasure. Only leftovers and what expires by
+// itself may then have its records.
+func (s Status) IsSettled() bool { return s.whyUnsettled() == "" }
+
+// IsClean reports whether nothing that the status knows of has the erasure's records.
+func (s Status) IsClean() bool {
+	return s.IsSettled() && len(s.Leftovers) == 0 && len(s.holdersThatAre(Expiring)) == 0
+}
 
 // String names a replica, and says why it is not clean.
 func (r Replica) String() string {
@@ -212,12 +231,7 @@ func (e *Eraser) Await(ctx context.Context, number uint64, waiting func(reason s
 			return status, err
 		}
 
-		if len(status.Unknown) > 0 {
-			waiting(status.Unknown[0].String())
-		} else {
-			waiting(status.Pending()[0].String())
-		}
-
+		waiting(status.whyUnsettled())
 		if !timeutil.Sleep(ctx, wait) {
 			return status, context.Cause(ctx)
 		}

@@ -21,7 +21,7 @@ const seeErasures = "see: millrace erase list"
 // eraseStatusOutput is the JSON of erase status.
 type eraseStatusOutput struct {
 	erasure.Listed
-	// Clean is about the brokers' disks alone.
+	// Clean says nothing of the places that are not reached.
 	Clean bool `json:"clean"`
 	erasure.Status
 	NotReached []string `json:"not_reached"`
@@ -119,6 +119,9 @@ func (out eraseStatusOutput) write(w io.Writer) {
 	}
 	for _, leftover := range out.Leftovers {
 		table.Add("leftover", fmt.Sprintf("remove %s on broker %d, which may have the records", leftover.Path, leftover.Broker))
+	}
+	for _, holder := range out.Holders {
+		table.Add(holder.Name, holder.State)
 	}
 	for _, place := range out.NotReached {
 		table.Add("not reached", place)
