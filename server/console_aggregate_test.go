@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -51,8 +52,14 @@ func (c apiClient) wantRows(counts ...int) {
 	c.Helper()
 	text, _ := c.want("GET", rowsOfT, "", 200, `"more":false`)
 
-	var response struct{ Rows []struct{ Count int } }
+	var response struct {
+		Updated time.Time
+		Rows    []struct{ Count int }
+	}
 	apitest.Must(c, json.Unmarshal([]byte(text), &response))
+	if len(counts) > 0 && time.Since(response.Updated) > time.Hour {
+		c.Errorf("got %s, want the time of the last commit", text)
+	}
 	if len(response.Rows) != len(counts) {
 		c.Fatalf("got %s, want the counts %v", text, counts)
 	}

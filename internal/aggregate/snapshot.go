@@ -39,6 +39,8 @@ type Snapshot struct {
 	HasMore bool
 	// TableRows is how many rows the table has, selected or not.
 	TableRows int
+	// Updated is when the transaction's last record was written. It is zero if there is none.
+	Updated time.Time
 	// Records is how many records were read, and Bytes about the memory of Rows.
 	Records, Bytes int
 }
@@ -73,6 +75,8 @@ type Loader struct {
 	hasSkippedOld bool
 	// position is the header of the last record, which is empty inside a transaction.
 	position []byte
+	// updated is the timestamp of the last record.
+	updated time.Time
 }
 
 // sizedRow is a row, and about how much memory it takes.
@@ -93,6 +97,7 @@ func (l *Loader) Add(record *kgo.Record) error {
 		return fmt.Errorf("the record at offset %d was not written by a connector of the type aggregate", record.Offset)
 	}
 	l.position = append(l.position[:0], record.Headers[at].Value...)
+	l.updated = record.Timestamp
 	l.records++
 
 	if record.Value == nil {
@@ -236,7 +241,7 @@ func (l *Loader) sortedRows() []*Row {
 // whole transaction, as in a copy that was cut short.
 func (l *Loader) Snapshot() (*Snapshot, error) {
 	if l.layout == nil {
-		return &Snapshot{Records: l.records}, nil
+		return &Snapshot{Updated: l.updated, Records: l.records}, nil
 	}
 
 	var position struct {
@@ -254,7 +259,10 @@ func (l *Loader) Snapshot() (*Snapshot, error) {
 
 	// The rows that did not fit may have been deleted since.
 	hasMore := l.cutoff != nil && len(rows) != position.Rows
-	return &Snapshot{Layout: l.layout, Rows: rows, HasMore: hasMore, TableRows: position.Rows, Records: l.records, Bytes: l.bytes}, nil
+	return &Snapshot{
+		Layout: l.layout, Rows: rows, HasMore: hasMore, TableRows: position.Rows,
+		Updated: l.updated, Records: l.records, Bytes: l.bytes,
+	}, nil
 }
 
 // compareNewestFirst is the order of SortNewestFirst.

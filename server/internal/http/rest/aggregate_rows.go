@@ -3,6 +3,7 @@ package rest
 import (
 	"bufio"
 	"fmt"
+	"time"
 
 	"github.com/millrace/millrace/internal/aggregate"
 	"github.com/millrace/millrace/server/internal/http/gateway"
@@ -46,7 +47,11 @@ func getRows(c *call) error {
 func (c *call) sendRows(snapshot *aggregate.Snapshot) {
 	c.W.Header().Set("Content-Type", "application/json")
 	out := bufio.NewWriterSize(c, 32<<10)
-	fmt.Fprintf(out, `{"more":%t,"rows":[`, snapshot.HasMore)
+	fmt.Fprintf(out, `{"more":%t,`, snapshot.HasMore)
+	if !snapshot.Updated.IsZero() {
+		fmt.Fprintf(out, `"updated":%q,`, snapshot.Updated.UTC().Format(time.RFC3339Nano))
+	}
+	fmt.Fprint(out, `"rows":[`)
 
 	var line []byte
 	separator := "\n"
