@@ -143,9 +143,17 @@ func (p *wordCount) wantStop(fold func(context.Context, word, counts) error, wor
 	return err
 }
 
+// recreateSource replaces the source with an empty topic that has the origin of a restored copy.
 func (p *wordCount) recreateSource(partitions int) {
+	old, err := p.client.Admin().Describe(limited(p.t), p.source)
+	p.must(err)
+
+	p.replaceSource(client.TopicSpec{Name: p.source, Partitions: partitions, Configs: map[string]string{"millrace.origin.id": old.ID}})
+}
+
+func (p *wordCount) replaceSource(spec client.TopicSpec) {
 	p.must(p.client.Admin().Delete(limited(p.t), p.source))
-	p.must(p.client.Admin().Create(limited(p.t), client.TopicSpec{Name: p.source, Partitions: partitions}))
+	p.must(p.client.Admin().Create(limited(p.t), spec))
 	p.client = open(p.t, quickGroups)
 }
 
@@ -519,11 +527,11 @@ func TestAProjectionStopsRatherThanCountWrongly(t *testing.T) {
 			},
 			want: "deleted the offsets 2 to 2",
 		},
-		"the source is new and shorter": {
+		"a copy of the source is shorter": {
 			damage: func(p *wordCount) { p.recreateSource(1) },
 			want:   "ends at offset 0",
 		},
-		"the source is new with the same values": {
+		"a copy of the source has the same values at other times": {
 			damage: func(p *wordCount) {
 				p.recreateSource(1)
 				p.send("a b c")

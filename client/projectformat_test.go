@@ -24,6 +24,10 @@ func TestAProjectionGoesOnFromATableOfFormat1(t *testing.T) {
 	}
 
 	p := newWordCount(t, 1, client.WithHooks(client.Hooks{Projected: noteFirstLoad}))
+	p.source += "-restored"
+	restored := map[string]string{"millrace.origin.id": "HTC4_sY5JCBENhz58xXESg"}
+	p.must(p.client.Admin().Create(limited(t), client.TopicSpec{Name: p.source, Partitions: 1, Configs: restored}))
+
 	p.sentAt = storedTime
 	p.sendAgain("a b a c")
 

@@ -123,6 +123,16 @@ func TestANewSourceNeverEmptiesATable(t *testing.T) {
 	p.await(map[string]int{"a": 1, "b": 1})
 }
 
+// Someone exports a topic, corrects a record, and imports all with their timestamps.
+func TestASourceThatIsCreatedAgainIsNoCopy(t *testing.T) {
+	p := newWordCount(t, 1)
+	p.countOneByOne("a b c")
+
+	p.replaceSource(client.TopicSpec{Name: p.source, Partitions: 1})
+	p.sendAgain("a x c")
+	p.wantStop(countWord, "was created again, and not by a restore")
+}
+
 // A partition that has had only aborted records has no last record by which to know a copy. A failover may lose
 // those offsets, and producers then use them again.
 func TestRecordsAtTheOffsetsOfLostAbortedOnesCount(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/client/internal/projection"
 	"github.com/millrace/millrace/internal/ops/logreader"
+	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
 )
 
@@ -32,7 +33,9 @@ type sourceReader struct {
 
 // sourceTopic is a topic that is read.
 type sourceTopic struct {
-	id         string
+	id string
+	// origin is empty unless the topic is a copy, or has been one.
+	origin     string
 	partitions int // that are read
 	// unproven counts those of them that have isUnproven.
 	unproven int
@@ -101,7 +104,7 @@ func (p *projector) firstPosition(ctx context.Context) (*projection.Position, er
 }
 
 // open begins to read. A source may have another id than the position, as after a restore or a promotion. It must
-// then have the same last records.
+// then have the same origin and the same last records.
 func (s *sourceReader) open(ctx context.Context) error {
 	for name, source := range s.position.Sources {
 		topic, err := s.client.Admin().Describe(ctx, name)
@@ -109,32 +112,36 @@ func (s *sourceReader) open(ctx context.Context) error {
 			return s.client.explain(err, access{operation: "Read"})
 		}
 
-		if len(topic.Partitions) < len(source.Partitions) {
-			if topic.ID == source.ID {
-				return fmt.Errorf("a broker does not know all partitions of topic %q yet; %w", name, errReload)
-			}
+		s.topics[name] = &sourceTopic{id: topic.ID}
+		if err := s.readSettings(ctx, name); err != nil {
+			return err
+		}
+
+		hasFewerPartitions := len(topic.Partitions) < len(source.Partitions)
+		switch {
+		case !source.MayGoOnIn(topic.ID, s.topics[name].origin):
+			return projection.Brokenf("topic %q was created again, and not by a restore or a mirror", name)
+		case hasFewerPartitions && topic.ID == source.ID:
+			return fmt.Errorf("a broker does not know all partitions of topic %q yet; %w", name, errReload)
+		case hasFewerPartitions:
 			return projection.Brokenf("topic %q was created again, with fewer partitions", name)
 		}
 
-		s.topics[name] = &sourceTopic{id: topic.ID}
 		s.add(topic, topic.ID != source.ID)
 		s.adoptID(name)
-
-		if err := s.readPolicy(ctx, name); err != nil {
-			return err
-		}
 	}
 	return nil
 }
 
-// readPolicy finds out whether a topic is compacted.
-func (s *sourceReader) readPolicy(ctx context.Context, name string) error {
+// readSettings finds out whether a topic is compacted, and what it is a copy of.
+func (s *sourceReader) readSettings(ctx context.Context, name string) error {
 	configs, err := s.client.Admin().Configs(ctx, name)
 	if err != nil {
 		return s.client.explain(err, access{operation: "DescribeConfigs"})
 	}
 
 	s.topics[name].isCompacted = rules.IsCompacted(configs)
+	s.topics[name].origin = protocol.Origin(configs)
 	return nil
 }
 
@@ -143,6 +150,7 @@ func (s *sourceReader) readPolicy(ctx context.Context, name string) error {
 func (s *sourceReader) adoptID(name string) {
 	if topic := s.topics[name]; topic.unproven == 0 {
 		s.position.Sources[name].ID = topic.id
+		s.position.Sources[name].Origin = topic.origin
 	}
 }
 
@@ -182,13 +190,13 @@ func (s *sourceReader) add(topic Topic, hasOtherID bool) {
 	}
 }
 
-// grow adds the partitions that the sources have gained, and reads their policies again. What cannot be asked now is asked the next time.
+// grow adds the partitions that the sources have gained, and reads their settings again. What cannot be asked now is asked the next time.
 func (s *sourceReader) grow(ctx context.Context) {
 	for name, read := range s.topics {
 		topic, err := s.client.Admin().describe(ctx, name)
 		if err == nil && topic.ID == read.id {
 			s.add(topic, false)
-			_ = s.readPolicy(ctx, name)
+			_ = s.readSettings(ctx, name)
 		}
 	}
 }

@@ -43,6 +43,8 @@ func (f TopicFacts) restoreNeeds(key string) bool {
 	case key == protocol.MinInSyncKey:
 		// The brokers may demand more than the default.
 		return f.Values[key] != "1"
+	case key == protocol.OriginKey:
+		return f.Values[key] != ""
 	}
 	return false
 }

@@ -24,7 +24,8 @@ func (s *Broker) DescribeTopic(t *metadata.Topic) []Description {
 	for i := range topicKeys {
 		key := &topicKeys[i]
 		described := s.describeTopicKey(t, key)
-		if !key.hidden || described.Source != kmsg.ConfigSourceDefaultConfig {
+		_, isSet := t.Configs[key.name]
+		if !key.hidden || isSet || described.Source != kmsg.ConfigSourceDefaultConfig {
 			all = append(all, described)
 		}
 	}
@@ -34,7 +35,7 @@ func (s *Broker) DescribeTopic(t *metadata.Topic) []Description {
 // DescribeOwnKeys is DescribeTopic for only the keys that are set on the topic.
 func (s *Broker) DescribeOwnKeys(t *metadata.Topic) (own []Description) {
 	for _, name := range sortedKeys(t.Configs) {
-		if key, known := findKey(topicKeys, name); known {
+		if key, known := findKey(topicKeys, name); known && name != protocol.OriginKey {
 			own = append(own, s.describeTopicKey(t, key))
 		}
 	}
@@ -42,7 +43,13 @@ func (s *Broker) DescribeOwnKeys(t *metadata.Topic) (own []Description) {
 }
 
 func (s *Broker) describeTopicKey(t *metadata.Topic, key *configKey) Description {
-	resolved := effective(key, t.Configs, kmsg.ConfigSourceDynamicTopicConfig, s)
+	own := kmsg.ConfigSourceDynamicTopicConfig
+	if key.name == protocol.OriginKey {
+		// Tools such as Terraform and MirrorMaker delete or copy the keys that a user has set, and leave defaults alone.
+		own = kmsg.ConfigSourceDefaultConfig
+	}
+
+	resolved := effective(key, t.Configs, own, s)
 	inForce, differs := key.capped(resolved.value)
 	if key.name == protocol.MinInSyncKey && len(t.Partitions) > 0 {
 		inForce = int64(margin.WriteNeeds(t.Partitions[0].Needed(), s.MinInSync(t)))

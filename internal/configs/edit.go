@@ -71,6 +71,10 @@ func (s *Broker) EditTopic(t *metadata.Topic, edits []Edit, replace bool) (map[s
 			return nil, errors.New(e.Name + " is read-only: " + why)
 		}
 	}
+	if origin := protocol.Origin(t.Configs); origin != protocol.Origin(configs) {
+		// This is a promotion, which deletes the only other key that names the origin.
+		configs[protocol.OriginKey] = origin
+	}
 	if AddKeyedDefaults(configs); maps.Equal(configs, t.Configs) {
 		return configs, nil
 	}

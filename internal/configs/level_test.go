@@ -48,7 +48,8 @@ func TestNewKeysHaveALevel(t *testing.T) {
 	}
 	for _, k := range topicKeys {
 		// Kafka's tool sets these at any level. The metadata acts on them only from level 11 on.
-		if k.name != protocol.LeaderListKey && k.name != protocol.FollowerListKey {
+		// No broker acts on the origin, so an older one may ignore it.
+		if k.name != protocol.LeaderListKey && k.name != protocol.FollowerListKey && k.name != protocol.OriginKey {
 			add(k, true)
 		}
 	}

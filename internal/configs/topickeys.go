@@ -49,6 +49,8 @@ var topicKeys = sortedTable(schemaTopicKeys(), keyedTopicKeys, []configKey{
 		doc: "What the byte limits and the minimum of a fetch count of a zstd batch. With stored, consumers that are far away get more records in each round trip, and need as much more memory."},
 	{name: protocol.ImportSourceKey, kind: typeString, hidden: true, validate: checkImportSource,
 		doc: "Marks the topic as a read-only copy of CLUSTER-ID/TOPIC-ID. millrace mirror run sets it at creation, and millrace mirror promote deletes it. It cannot be set later."},
+	{name: protocol.OriginKey, kind: typeString, hidden: true,
+		doc: "The ID of the topic to which the records of a restored or promoted topic were first written. By it a projection knows a copy of its source from a new topic of that name."},
 	{name: "min.cleanable.dirty.ratio", kind: typeDouble, value: "0.5", low: 0, high: 1, broker: []synonym{{key: "log.cleaner.min.cleanable.ratio"}}, doc: "The share of uncompacted data at which compaction starts."},
 	{name: protocol.MinCompactionLagKey, kind: typeLong, value: "0", broker: []synonym{{key: "log.cleaner.min.compaction.lag.ms"}}, doc: "The shortest time a record stays uncompacted, in milliseconds."},
 	{name: protocol.MinInSyncKey, kind: typeInt, value: "1", low: 1, broker: []synonym{{key: protocol.MinInSyncKey}},
@@ -109,6 +111,8 @@ func whyReadOnly(t *metadata.Topic, name string) string {
 		return "internal topics are always compacted, and nothing expires from them"
 	case fixesKind(t, name):
 		return "for keyed topics and schedules it is chosen at creation; create another topic with it"
+	case name == protocol.OriginKey:
+		return "a restore or a promotion sets it"
 	case name == protocol.DurabilityKey:
 		// Each replica would switch when it applies the change. One that lags in the metadata would
 		// keep acknowledging without a sync after fsync was promised.

@@ -3,6 +3,7 @@
 package projection
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
@@ -43,8 +44,16 @@ type Position struct {
 
 // Source is how far a table holds one topic.
 type Source struct {
-	ID         string      `json:"id"`
+	ID string `json:"id"`
+	// Origin is the id of the topic to which the records were first written, if this one is a copy.
+	Origin     string      `json:"origin,omitempty"`
 	Partitions []Partition `json:"partitions"`
+}
+
+// MayGoOnIn reports whether a topic with this id and origin can have the records that the table holds.
+func (s *Source) MayGoOnIn(id, origin string) bool {
+	isBegun := slices.ContainsFunc(s.Partitions, func(p Partition) bool { return p.Next > 0 })
+	return !isBegun || cmp.Or(origin, id) == cmp.Or(s.Origin, s.ID) || id == s.ID
 }
 
 // Partition is how far a table holds one partition.
@@ -79,7 +88,7 @@ func (p *Partition) MoveTo(next int64) {
 type LastRecord = logreader.LastRecord
 
 // Identify returns the identity of a source's record. It covers the timestamp, since many topics repeat their
-// keys and values, and a topic that was created again must not pass for a copy of the old one.
+// keys and values, and a copy that has lost its end and grown again must not pass for a whole one.
 func Identify(r *kgo.Record) LastRecord {
 	var timestamp [8]byte
 	binary.BigEndian.PutUint64(timestamp[:], uint64(r.Timestamp.UnixMilli()))

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/client/millracetest"
 )
 
 // countUntil runs a projection that counts the records of t, until its table has a count.
@@ -42,4 +43,18 @@ func TestAProjectionGoesOnAfterARestore(t *testing.T) {
 	got(r.restore(r.backup(), RestoreOptions{}))
 	r.Produce(r.Target, "t", "a=4")
 	r.countUntil(r.Target, 4)
+}
+
+func TestACopyOfACopyHasTheFirstOrigin(t *testing.T) {
+	r := newRig(t)
+	r.Create(r.Source, "t")
+	r.Produce(r.Source, "t", "a=1 a=2")
+	r.countUntil(r.Source, 2)
+	got(r.restore(r.backup(), RestoreOptions{}))
+
+	r.Source = r.Target
+	r.Target = millracetest.Start(t).Client()
+	got(r.restore(r.backup(), RestoreOptions{}))
+	r.Produce(r.Target, "t", "a=3")
+	r.countUntil(r.Target, 3)
 }

@@ -117,6 +117,10 @@ func ChooseSettings(source *Listed, overrides, targetRetention map[string]string
 		}
 	}
 
+	if origin := protocol.Origin(source.Values); origin != "" {
+		chosen.Settings[protocol.OriginKey] = origin
+	}
+
 	chosen.fitTiering()
 	chosen.fitCompactionLags()
 	chosen.leaveRetentions(source, overrides, targetRetention)

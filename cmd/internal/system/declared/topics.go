@@ -19,6 +19,7 @@ var managedKeys = map[string]string{
 	protocol.ScheduleKey:       "write schedule: true beside config",
 	protocol.SchedulePausedKey: "run millrace schedule pause",
 	protocol.ImportSourceKey:   "it belongs to millrace mirror",
+	protocol.OriginKey:         "it belongs to millrace restore and millrace mirror",
 }
 
 // IsManaged reports whether a topic configuration is one that a file cannot have under config.
