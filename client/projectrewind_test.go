@@ -91,6 +91,34 @@ func TestATableThatEndsInsideATransactionGoesBack(t *testing.T) {
 	p.catchUp(map[string]int{"a": 1, "b": 1})
 }
 
+func TestAProjectionWritesAMarkerToATableWithAnOpenTransaction(t *testing.T) {
+	p := newWordCount(t, 1)
+	p.countOneByOne("a")
+	p.send("b")
+
+	err := transactor(t, p.client, "other-"+p.table).Transact(limited(t), func(ctx context.Context) error {
+		open := &client.Record{Topic: p.table, Key: []byte("x"), Value: []byte("1")}
+		p.must(p.client.Produce(ctx, open))
+		p.start(countWord)
+
+		// The projection's tombstone and its marker follow the open record.
+		for !p.tableReaches(open.Offset + 3) {
+			p.must(context.Cause(ctx))
+			time.Sleep(10 * time.Millisecond)
+		}
+		return errChangedMind
+	})
+	wantOutcome(t, err, client.ErrAborted)
+	p.await(map[string]int{"a": 1, "b": 1})
+}
+
+// tableReaches reports whether the table's high watermark is at an offset, or beyond it.
+func (p *wordCount) tableReaches(offset int64) bool {
+	ends, err := p.client.Admin().Kadm().ListEndOffsets(limited(p.t), p.table)
+	p.must(err)
+	return ends[p.table][0].Offset >= offset
+}
+
 // A copy can miss a version of a row, which compaction has removed in favor of one that was not copied either.
 func TestATableWithAStaleRowGoesBack(t *testing.T) {
 	p := newWordCount(t, 1)

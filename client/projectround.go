@@ -80,7 +80,7 @@ func (r *round) begin(ctx context.Context, broken error) error {
 		return err
 	}
 
-	if r.end, err = r.tableEnd(ctx); err != nil {
+	if r.end, err = r.stableTableEnd(ctx); err != nil {
 		return err
 	}
 

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -218,6 +219,32 @@ func newLogReader(through *kgo.Client) *logreader.Reader {
 func (r *round) tableEnd(ctx context.Context) (int64, error) {
 	logs, err := listBounds(ctx, r.client.Admin().kadm, selection{topics: []string{r.table}}, false)
 	return logs[topicPartition{r.table, 0}].end, err
+}
+
+var errOpenTransaction = fmt.Errorf("a transaction is open in the table although its last writer is fenced: "+
+	"another producer writes to it, or the broker has lost a marker; %w", errReload)
+
+// stableTableEnd is tableEnd after a fence. It fails if a transaction keeps the table from being read up to there.
+func (r *round) stableTableEnd(ctx context.Context) (int64, error) {
+	logs, err := listBounds(ctx, r.client.Admin().kadm, selection{topics: []string{r.table}}, true)
+	table := logs[topicPartition{r.table, 0}]
+	if err != nil || table.unstable == 0 {
+		return table.end, err
+	}
+
+	// Apache Kafka writes no marker to a partition that has no leader just then, and completes the transaction all
+	// the same. Only the producer's next marker ends it there. An abort is safe, since the position is among the rows.
+	_ = r.producer.transact(ctx, func(ctx context.Context) error {
+		tombstone := &Record{Topic: r.table, Key: []byte(projection.Header), Headers: []Header{{Key: projection.Header, Value: []byte{}}}}
+
+		o := r.client.prepare(ctx, tombstone)
+		o.done = func(*outgoing, error) {}
+
+		tx := transactionOf(ctx)
+		tx.send(r.client, o)
+		return cmp.Or(tx.flush(ctx), errOpenTransaction)
+	})
+	return 0, errOpenTransaction
 }
 
 // tableLoader takes the committed records of a table's topic.

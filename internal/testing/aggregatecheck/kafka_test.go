@@ -76,8 +76,26 @@ func TestAggregatesOnKafka(t *testing.T) {
 	broker.start(t)
 	s.letRun()
 
+	// After its restart, Kafka completes such a transaction without a marker in the table.
+	s.eventually("the connector's commit is decided", s.awaitDecidedCommit)
+	broker.kill()
+	s.note("Kafka is killed before it has written a commit's markers")
+
+	broker.start(t)
+	s.letRun()
+
 	producers.finish()
 	s.compare()
+}
+
+// awaitDecidedCommit returns as soon as the coordinator has logged a commit of the connector, and has yet to complete it.
+func (s *site) awaitDecidedCommit(ctx context.Context) error {
+	for ctx.Err() == nil {
+		if described, err := s.describeTransaction(ctx); err == nil && described.State == "PrepareCommit" {
+			return nil
+		}
+	}
+	return ctx.Err()
 }
 
 // checkNeverReloaded fails if an instance that has met no fault has had to load its table again. It would do so,
