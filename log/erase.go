@@ -49,6 +49,25 @@ func (e Erasure) reaches(base, next segment.Offset) bool {
 	return e.HasKey != nil || first < len(e.Offsets) && e.Offsets[first] < next
 }
 
+// Erasures are some orders for one log.
+type Erasures []Erasure
+
+// Reach reports whether an order may choose a record with an offset from base to before next.
+func (orders Erasures) Reach(base, next segment.Offset) bool {
+	return slices.ContainsFunc(orders, func(e Erasure) bool { return e.reaches(base, next) })
+}
+
+// Filter returns a batch without its chosen records, and how many are left.
+func (orders Erasures) Filter(h segment.Header, frame []byte) (_ []byte, kept int, _ error) {
+	if h.Attributes.Control() || !orders.Reach(h.BaseOffset, h.NextOffset()) {
+		return frame, int(h.NumRecords), nil
+	}
+
+	return segment.Filter(frame, func(r segment.Record) bool {
+		return !slices.ContainsFunc(orders, func(e Erasure) bool { return e.chooses(h, r) })
+	})
+}
+
 // ErasureWait is what a log waits for before it can carry out an order.
 type ErasureWait int
 
@@ -163,7 +182,7 @@ func (l *Log) Erase(orders []Erasure, with Cleaning) error {
 // erasurePass reads the segments that some orders reach, and rewrites those that lose a record.
 type erasurePass struct {
 	*cleanerPass
-	orders   []Erasure
+	orders   Erasures
 	segments []*logSegment
 }
 
@@ -184,8 +203,7 @@ func (l *Log) planErasure(orders []Erasure, with Cleaning) *erasurePass {
 	}
 
 	for _, s := range l.segments {
-		next := l.boundsLocked(s).next
-		if slices.ContainsFunc(pass.orders, func(e Erasure) bool { return e.reaches(s.base, next) }) {
+		if pass.orders.Reach(s.base, l.boundsLocked(s).next) {
 			pass.segments = append(pass.segments, s)
 		}
 	}
@@ -216,23 +234,11 @@ func (p *erasurePass) findLoss(s *logSegment) error {
 	}
 
 	return p.read(s, func(h segment.Header, frame []byte) error {
-		_, kept, err := p.filter(h, frame)
+		_, kept, err := p.orders.Filter(h, frame)
 		if err == nil && kept < int(h.NumRecords) {
 			return errLoses
 		}
 		return err
-	})
-}
-
-// filter returns a batch without its chosen records, and how many are left.
-func (p *erasurePass) filter(h segment.Header, frame []byte) (_ []byte, kept int, _ error) {
-	isReached := func(e Erasure) bool { return e.reaches(h.BaseOffset, h.NextOffset()) }
-	if h.Attributes.Control() || !slices.ContainsFunc(p.orders, isReached) {
-		return frame, int(h.NumRecords), nil
-	}
-
-	return segment.Filter(frame, func(r segment.Record) bool {
-		return !slices.ContainsFunc(p.orders, func(e Erasure) bool { return e.chooses(h, r) })
 	})
 }
 
@@ -245,7 +251,7 @@ func (p *erasurePass) rewrite(old *logSegment) error {
 	s := &segmentCleaner{cleanerPass: p.cleanerPass}
 	copyAll := func() error {
 		return p.read(old, func(h segment.Header, frame []byte) error {
-			left, _, err := p.filter(h, frame)
+			left, _, err := p.orders.Filter(h, frame)
 			if err != nil {
 				return err
 			}

@@ -37,6 +37,15 @@ func (c compactionLimits) CompactionLimit(id replication.GroupID, l *log.Log) se
 	return min(c.Archiver.CompactionLimit(id, l), keys.CompactionLimit(id))
 }
 
+// ErasureLimit implements replication.Archive.
+func (c compactionLimits) ErasureLimit(id replication.GroupID) segment.Offset {
+	keys := c.keys.Load()
+	if keys == nil {
+		return -1
+	}
+	return min(c.Archiver.ErasureLimit(id), keys.CompactionLimit(id))
+}
+
 // loadingOn is replication.Config.LoadingOn.
 func (r *logReaders) loadingOn(ctx context.Context, node metadata.NodeID, id replication.GroupID) bool {
 	keys := r.keys.Load()

@@ -5,7 +5,10 @@ import (
 	"encoding/binary"
 	"iter"
 	"slices"
+	"sync"
 
+	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -185,8 +188,34 @@ func (o *OrderErasure) Part(topic segment.TopicID, partition int32) (ErasedParti
 	return ErasedPartition{}, false
 }
 
+// Bounds returns the order for a partition's log, without its keys.
+func (o *OrderErasure) Bounds(topic segment.TopicID, partition int32) log.Erasure {
+	part, _ := o.Part(topic, partition)
+	return log.Erasure{ID: o.ID, End: part.End, Term: part.Term, Offsets: part.Offsets}
+}
+
+// KeyMatcher returns log.Erasure.HasKey for the order. It is safe for concurrent use.
+func (o *OrderErasure) KeyMatcher() func([]byte) bool {
+	if len(o.Keys) == 0 {
+		return nil
+	}
+
+	// A caller that reads no record needs no map.
+	hashes := sync.OnceValue(func() map[[16]byte]bool {
+		all := make(map[[16]byte]bool, len(o.Keys))
+		for _, hash := range o.Keys {
+			all[hash] = true
+		}
+		return all
+	})
+	return func(key []byte) bool { return hashes()[tags.ErasureKeyHash(o.Salt, key)] }
+}
+
+// OrderCount returns how many orders there are.
+func (v *View) OrderCount() int { return tableSize(v.erasures.orders) }
+
 // HasOrders reports whether an erasure was ever ordered.
-func (v *View) HasOrders() bool { return tableSize(v.erasures.orders) > 0 }
+func (v *View) HasOrders() bool { return v.OrderCount() > 0 }
 
 // Orders yields all orders of erasures, oldest first.
 func (v *View) Orders() iter.Seq[*OrderErasure] { return tableValues(v.erasures.orders) }

@@ -35,6 +35,12 @@ func (c *cleanerLimits) resume(id replication.GroupID) {
 	delete(c.paused, id)
 }
 
+func (c *cleanerLimits) isPaused(id replication.GroupID) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return time.Now().Before(c.paused[id])
+}
+
 // limit returns how far a cleaner may go that could go up to horizon.
 func (c *cleanerLimits) limit(id replication.GroupID, chunkEnd, horizon segment.Offset) segment.Offset {
 	c.mu.Lock()

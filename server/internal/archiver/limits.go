@@ -67,6 +67,15 @@ func (a *Archiver) CompactionLimit(id replication.GroupID, l *log.Log) segment.O
 	return a.cleaners.limit(id, chunkEnd, l.CompactionProgress().Horizon)
 }
 
+// ErasureLimit implements replication.Archive. An erasure does not wait for chunks, since the archive is to
+// lack the same records. It only waits for a full copy, which would otherwise begin anew.
+func (a *Archiver) ErasureLimit(id replication.GroupID) segment.Offset {
+	if !a.attached.Load() || a.cleaners.isPaused(id) {
+		return cleanerPaused
+	}
+	return math.MaxInt64
+}
+
 // readLogFacts returns what a log and the metadata say about an entry. It reads only memory.
 func readLogFacts(l *log.Log, e archive.Partition, assigned metadata.Partition) logFacts {
 	facts := logFacts{start: int64(l.StartOffset()), highWatermark: int64(l.HighWatermark())}
