@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -39,9 +40,7 @@ func allowsEncryption(view *metadata.View) error {
 func (r *round) chooseKey(ctx context.Context) (archive.Point, error) {
 	c := r.controller
 	facts := keyFacts{begun: r.base.Number > 0, inUse: r.base.Key(), wanted: c.keys.First().ID, levelErr: allowsEncryption(r.view)}
-	for b := range r.view.Brokers() {
-		facts.brokers = append(facts.brokers, b.Node)
-	}
+	facts.brokers = c.allBrokers(r.view)
 	if facts.needsFirstKeys() {
 		facts.firstKeys = c.firstKeys.AskAll(ctx, metadataTimeout, true)
 	}
@@ -57,6 +56,17 @@ func (r *round) chooseKey(ctx context.Context) (archive.Point, error) {
 		return r.base.Rotated()
 	}
 	return r.base.Point, nil
+}
+
+// allBrokers returns the registered brokers, and the founders of a new cluster that have yet to register.
+func (b *broker) allBrokers(view *metadata.View) []metadata.NodeID {
+	nodes := b.Host.Health().Voters()
+	for registered := range view.Brokers() {
+		nodes = append(nodes, registered.Node)
+	}
+
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
 }
 
 // trackClear makes the next round replace the clear packs, and notes in the root which earlier points have

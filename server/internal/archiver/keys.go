@@ -63,11 +63,15 @@ func planKey(f keyFacts) (keyPlan, error) {
 	return keyPlan{rotates: true}, nil
 }
 
-// planFirstKey is planKey for an archive without a point. That does not begin in the clear while a broker
-// that responds has a key. It does not wait for the others, which later tell if their keys differ.
+// planFirstKey is planKey for an archive without a point. That begins in the clear only once every broker has
+// said that it has no key. With a key it does not wait for silent brokers, which later tell if theirs differ.
 func planFirstKey(f keyFacts) (keyPlan, error) {
-	responded := slices.Sorted(maps.Keys(f.firstKeys))
-	if others := f.withOtherKey(responded); others != "" {
+	asked := f.brokers
+	if f.wanted != "" {
+		asked = slices.Sorted(maps.Keys(f.firstKeys))
+	}
+
+	if others := f.withOtherKey(asked); others != "" {
 		return keyPlan{}, fmt.Errorf("the archive begins once all brokers have the same --archive-key-file; the metadata leader has %s, and %s",
 			nameKey(f.wanted), others)
 	}

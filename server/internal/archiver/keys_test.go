@@ -26,7 +26,8 @@ func TestPlanKey(t *testing.T) {
 		"one is down":         {facts: keyFacts{begun: true, wanted: "a", firstKeys: keys{1: "a"}}, waiting: "broker 2 does not respond"},
 		"during an upgrade":   {facts: keyFacts{begun: true, wanted: "a", firstKeys: keys{1: "a", 2: "a"}, levelErr: upgrading}, waiting: "level"},
 
-		"new, without keys, during an upgrade": {facts: keyFacts{firstKeys: keys{1: ""}, levelErr: upgrading}},
+		"new, without keys, during an upgrade": {facts: keyFacts{firstKeys: keys{1: "", 2: ""}, levelErr: upgrading}},
+		"new, without a key, and one is down":  {facts: keyFacts{firstKeys: keys{1: ""}}, refusal: "broker 2 does not respond"},
 		"new, and one is down":                 {facts: keyFacts{wanted: "a", firstKeys: keys{1: "a"}}, rotates: true},
 		"new, and only another has a key":      {facts: keyFacts{firstKeys: keys{1: "", 2: "a"}}, refusal: "broker 2 has key a"},
 		"new, with a key, during an upgrade":   {facts: keyFacts{wanted: "a", firstKeys: keys{1: "a"}, levelErr: upgrading}, refusal: "level"},
