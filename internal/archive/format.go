@@ -139,6 +139,8 @@ type Root struct {
 	Deleted []Deleted `json:"deleted,omitempty"`
 	// ClearPoints is set from the first point without clear objects on, until a sweep has deleted those.
 	ClearPoints ClearPoints `json:"clear_points,omitzero"`
+	// Erasure says which orders to erase records the store has carried out.
+	Erasure ErasureProgress `json:"erasure,omitzero"`
 }
 
 // Name identifies a topic.
@@ -186,6 +188,9 @@ type Partition struct {
 	// NeedsCopy says that only a full copy can continue the partition.
 	NeedsCopy bool  `json:"needs_copy,omitzero"`
 	Copy      *Copy `json:"copy,omitzero"`
+	// Erased is the ID of the last order whose records the chunks lack. Erasing is the pass for later ones.
+	Erased  uint64      `json:"erased,omitzero"`
+	Erasing ErasurePass `json:"erasing,omitzero"`
 
 	packed []Extent // see findPacked
 }

@@ -64,5 +64,8 @@ func (l *Partition) FinishCopy(c Copy, compactedEnd int64) {
 	next.Retained = l.Retained
 	next.Replaces = l.Replaces
 
+	// The copy may have taken chunks over, so a pass for later orders begins anew.
+	next.Erased = l.Erased
+
 	*l = next
 }

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -192,13 +193,27 @@ func TestEraseSaysWhatHasBegunWhenItIsStopped(t *testing.T) {
 	e.want("", "erase status 1", app.ExitError, "0 of 1 are clean")
 }
 
-func TestEraseRefusesAnArchivedTopic(t *testing.T) {
+func TestEraseFindsTieredRecordsAndWaitsForTheArchive(t *testing.T) {
 	archive := t.TempDir()
-	e := startErasing(t, func(c *server.Config) { c.Archive = archive })
-	e.want("", "topic create t -p 1", 0)
-	e.want("v\n", "produce t -k a", 0)
+	e := startErasing(t, func(c *server.Config) {
+		c.Archive = archive
+		c.Settings["log.retention.check.interval.ms"] = "20"
+	})
+	e.want("", "topic create t -p 1 -c remote.storage.enable=true -c local.retention.ms=1", 0)
+	e.want("first\nsecret\nlast\n", "produce t", 0)
 
-	e.want("", "erase t --key a -y", app.ExitError, "the archive has the records of t", "nothing has begun", "leave it out")
+	clitest.PollUntil(t, func() bool {
+		e.want("", "archive sync", 0)
+		return !slices.ContainsFunc(e.filesWith("secret"), func(path string) bool { return strings.HasSuffix(path, ".log") })
+	})
+	e.want("", "search t --text secret --since all", 0, "secret")
+
+	// The command has nothing left to wait for, but the older points are not clean.
+	const expiring = "new points are clean; older ones expire by 20"
+	e.want("", "erase t --text secret -y --wait", 0, "1 of 1 is clean", expiring)
+	e.want("", "erase status 1", app.ExitError, expiring)
+	e.want("", "erase t --text secret --dry-run", 0, "no record matches")
+	e.want("", "search t --text st --since all", 0, "first", "last")
 }
 
 func TestEraseRejectsBadInput(t *testing.T) {

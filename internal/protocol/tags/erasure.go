@@ -122,6 +122,16 @@ type ErasureStatus struct {
 	Replicas []ErasureReplica `json:"replicas"`
 	// Leftovers are files and directories that no erasure reads, and that only an operator removes.
 	Leftovers []string `json:"leftovers,omitempty"`
+	// Archive is nil if the broker knows of none.
+	Archive *ErasureArchive `json:"archive,omitempty"`
+}
+
+// ErasureArchive is the state of the archive. The zero value is that of a clean one.
+type ErasureArchive struct {
+	// Pending says why the newest point may still have the records.
+	Pending string `json:"pending,omitempty"`
+	// ExpiresBy is set if only older points may have them. It is when a sweep should have deleted those.
+	ExpiresBy time.Time `json:"expires_by,omitzero"`
 }
 
 // ErasureReplica is the state of one replica.

@@ -131,6 +131,7 @@ func combine(first *tags.ErasureStatus, answers []brokerAnswer) Status {
 	}
 
 	all := Status{Replicas: []Replica{}, Unknown: []UnknownBroker{}, Leftovers: []Leftover{}, Holders: []Holder{}}
+	var archives []*tags.ErasureArchive
 	for i, answer := range answers {
 		broker := first.Brokers[i]
 		if reason := answer.whyUnknown(orders); reason != "" {
@@ -138,6 +139,7 @@ func combine(first *tags.ErasureStatus, answers []brokerAnswer) Status {
 			continue
 		}
 
+		archives = append(archives, answer.status.Archive)
 		for _, replica := range answer.status.Replicas {
 			all.Replicas = append(all.Replicas, Replica{broker, replica})
 		}
@@ -145,6 +147,8 @@ func combine(first *tags.ErasureStatus, answers []brokerAnswer) Status {
 			all.Leftovers = append(all.Leftovers, Leftover{broker, path})
 		}
 	}
+
+	all.Holders = append(all.Holders, archiveHolders(archives, time.Now())...)
 
 	slices.SortFunc(all.Replicas, func(a, b Replica) int {
 		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Broker, b.Broker))

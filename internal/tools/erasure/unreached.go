@@ -18,7 +18,8 @@ import (
 
 // alwaysUnreached are the places about which the cluster cannot tell.
 var alwaysUnreached = []string{
-	"backups, archives, mirrors' copies, Iceberg tables and projections' tables",
+	"backups, mirrors' copies, Iceberg tables and projections' tables",
+	"an archive that has ended, a bucket's versions, and archived dead letters and scheduled records that no search found",
 	"what consumers have stored, and dead letters in topics that you may not read",
 	"the key in a tombstone, until compaction or retention removes it",
 }

@@ -98,7 +98,7 @@ func (h *erasureHandler) answer(ctx context.Context, r *request, content []byte)
 	case call.List:
 		answer.Orders = listOrders(r, view)
 	case call.Status > 0:
-		answer.Status, failure = h.status(r, view, call.Status)
+		answer.Status, failure = h.status(ctx, r, view, call.Status)
 	default:
 		failure = apierror.New(kerr.InvalidRequest, "the broker does not know this call about an erasure")
 	}
@@ -141,7 +141,7 @@ func unreadableCopies(r *request, view *metadata.View) (names []string) {
 	return names
 }
 
-// erasable returns a topic if the caller may erase its records, and an erasure would reach them.
+// erasable returns a topic if the caller may erase its records.
 func (h *erasureHandler) erasable(r *request, view *metadata.View, id segment.TopicID) (*metadata.Topic, *apierror.Error) {
 	if failure := apierror.FromLevel(view.Require(metadata.SafeDefaultsLevel, "an erasure"), kerr.PolicyViolation); failure != nil {
 		return nil, failure
@@ -155,11 +155,8 @@ func (h *erasureHandler) erasable(r *request, view *metadata.View, id segment.To
 		return nil, failure
 	}
 
-	switch {
-	case topic.Internal:
+	if topic.Internal {
 		return nil, apierror.New(kerr.InvalidTopicException, topic.Name+" is the cluster's own")
-	case h.archive.Protects(view, topic):
-		return nil, apierror.New(kerr.PolicyViolation, fmt.Sprintf("the archive has the records of %s, and an erasure does not reach it", topic.Name))
 	}
 	return topic, r.auditRefusal()
 }
@@ -287,7 +284,7 @@ func listOrders(r *request, view *metadata.View) (all []tags.ErasureListed) {
 }
 
 // status needs Read on all topics of the erasure. Without some replicas, a status could pass for a clean one.
-func (h *erasureHandler) status(r *request, view *metadata.View, number uint64) (*tags.ErasureStatus, *apierror.Error) {
+func (h *erasureHandler) status(ctx context.Context, r *request, view *metadata.View, number uint64) (*tags.ErasureStatus, *apierror.Error) {
 	for order := range view.Orders() {
 		isHidden := func(t metadata.ErasedTopic) bool { return !r.client.caller.MayRead(view, t.Name, segment.TopicID{}) }
 		if order.Erasure == number && slices.ContainsFunc(order.Topics, isHidden) {
@@ -299,6 +296,8 @@ func (h *erasureHandler) status(r *request, view *metadata.View, number uint64) 
 	if err != nil {
 		return nil, apierror.New(kerr.KafkaStorageError, err.Error())
 	}
+
+	h.archive.AddErasureStatus(ctx, view, number, &status)
 
 	for broker := range view.Brokers() {
 		status.Brokers = append(status.Brokers, int32(broker.Node))

@@ -19,7 +19,7 @@ const (
 	// nameReserved is how long the name of a deleted topic is not created automatically, from the first
 	// point without the topic on.
 	nameReserved = 15 * time.Minute
-	// rootWait bounds how long an automatic creation waits for the newest root.
+	// rootWait bounds how long a request waits for the newest root.
 	rootWait = 2 * time.Second
 )
 
@@ -117,19 +117,26 @@ func (a *Admin) Reserves(ctx context.Context, name string) bool {
 		return false
 	}
 
-	catalog := a.archiver.catalog
-	if last, _ := catalog.current(); last == nil || last.index < view.Archive().Index {
-		// The deletion's own point may be the first with the topic.
-		ctx, cancel := context.WithTimeout(ctx, rootWait)
-		defer cancel()
-		_, _ = catalog.load(ctx) // while the store is down, an older root must do
-	}
+	// The deletion's own point may be the first with the topic.
+	last := a.newestRoot(ctx, view)
 
 	// A broker that has not compared clocks gets the zero time, and so reserves every such name.
 	reached, _ := a.archiver.Host.Clock().Reached()
-	last, _ := catalog.current()
 	since := reached.Add(-min(nameReserved, a.archiver.settings().Keep))
 	return last != nil && hadTopic(last.root, name, since)
+}
+
+// newestRoot returns the root that a view has published. While the store is down it returns an older one, or nil.
+func (a *Admin) newestRoot(ctx context.Context, view *metadata.View) *published {
+	catalog := a.archiver.catalog
+	if last, _ := catalog.current(); last == nil || last.index < view.Archive().Index {
+		ctx, cancel := context.WithTimeout(ctx, rootWait)
+		defer cancel()
+		_, _ = catalog.load(ctx) // a round reports the error
+	}
+
+	last, _ := catalog.current()
+	return last
 }
 
 // hadTopic reports whether a root has a topic of some name, or has lost it after a time.

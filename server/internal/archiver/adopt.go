@@ -165,6 +165,8 @@ func (c *controller) describeAdoption(view *metadata.View, found archive.Point) 
 // another cluster, or this one before a rollback, may have written it.
 func orderReplacement(root *archive.Root) {
 	forgetDocuments(root)
+	root.Erasure = archive.ErasureProgress{}
+
 	for _, entries := range root.Partitions {
 		for i := range entries {
 			entries[i].OrderNewCopy()

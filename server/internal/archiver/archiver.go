@@ -9,12 +9,13 @@
 //	a.Attach(stopping, deps)
 //	go a.Run()
 //
-// Four files decide, from facts and without I/O. Others gather the facts, and do the work:
+// Five files decide, from facts and without I/O. Others gather the facts, and do the work:
 //
 //	deletion.go  when records leave the disks and the archive   limits.go, job.go, publish.go, sweeps.go
 //	plan.go      how a partition's new records are uploaded     job.go
 //	root.go      what the next point has                        round.go
 //	keys.go      with which key a round writes                  encrypt.go
+//	orders.go    how far an order to erase records has come     erase.go, erasestatus.go
 //
 // A partition's entry in a root is an [archive.Partition], in one of the states of
 // [archive.PartitionState].

@@ -94,14 +94,22 @@ func (p pace) after(o outcome, began, ended time.Time, interval time.Duration) p
 func (c *controller) run() {
 	p := pace{retry: minRetry}
 	wait := minRetry
+	orders := 0
 
 	// It looks at least once a second, since the leader and the interval may change.
 	for await(c.stopping, c.wake, min(wait, time.Second)) {
 		interval := c.settings().Interval
 		if !c.leads() {
 			p.began = time.Time{} // a new leader begins with a round
+			c.keptFrom.Store(0)   // another leader may begin the archive anew
 			wait = interval
 			continue
+		}
+
+		if count := c.view().OrderCount(); count != orders {
+			// Consumers read a tiered record until a point has erased it, so an order does not wait for the interval.
+			orders = count
+			p.began = time.Time{}
 		}
 
 		syncing := c.syncing()

@@ -43,6 +43,10 @@ type job struct {
 	// finished is the offset below which all records have expired, and no reader needs them. It is 0
 	// unless the retention waits for readers, and those have answered.
 	finished int64
+
+	// logOrders are the orders whose records the log may still have. chunkOrders are those of the
+	// entry's pass over its chunks.
+	logOrders, chunkOrders log.Erasures
 }
 
 // turn works on the partition for a bounded time, and reports whether it needs another turn. A turn
@@ -354,7 +358,12 @@ func (j *job) read(buffer *archive.Blocks, until int64, size int, rate int64) er
 		if !j.upload.throttle.take(j.upload.reading, j.topic, slice.Length, rate) {
 			return nil
 		}
-		if err := buffer.Append(slice.Bytes, aborted, int64(slice.Next)); err != nil {
+
+		batches, err := j.withoutErased(slice)
+		if err != nil {
+			return err
+		}
+		if err := buffer.Append(batches, aborted, int64(slice.Next)); err != nil {
 			return err
 		}
 		if slice.Length == 0 {

@@ -126,14 +126,19 @@ func (p *published) orderRepairs(lost []archive.Loss, reports map[replication.Gr
 
 // orderChunks marks the partitions of an unpublished root so that no later one needs the packs up to a round.
 func (p *published) orderChunks(packRound int64) {
-	// A root does not say which partitions a pack has. All that may need one get chunks instead.
-	const longAgo = 1 // see chunksDue
 	for _, entries := range p.root.Partitions {
 		for i := range entries {
-			if entries[i].NeedsPackUpTo(packRound) {
-				entries[i].Packed.Since = longAgo
-			}
+			orderChunks(&entries[i], packRound)
 		}
+	}
+}
+
+// orderChunks marks an entry so that it gets chunks in place of the packs up to a round.
+func orderChunks(e *archive.Partition, packRound int64) {
+	// A root does not say which partitions a pack has. All that may need one get chunks instead.
+	const longAgo = 1 // see chunksDue
+	if e.NeedsPackUpTo(packRound) {
+		e.Packed.Since = longAgo
 	}
 }
 

@@ -71,7 +71,7 @@ func (r *round) run(ctx context.Context) (outcome, error) {
 	if err := r.catchUp(ctx); err != nil {
 		return outcome{}, err
 	}
-	if r.nothingToArchive() {
+	if r.controller.nothingToArchive(r.view) {
 		return outcome{complete: r.began}, nil
 	}
 
@@ -82,12 +82,14 @@ func (r *round) run(ctx context.Context) (outcome, error) {
 		r.catchUp, // again, for every topic to which a job had written before it committed
 		r.saveState,
 		r.readDeletions,
+		r.noticeOrders,
 		r.uploadTopics,
 		r.uploadSchedules,
 		r.orderRepairs,
 		r.saveOffsets,
 		r.saveSchemas,
 		r.trackClear,
+		r.trackOrders,
 		r.commit,
 	} {
 		if err := step(ctx); err != nil {
@@ -107,9 +109,8 @@ func (r *round) catchUp(ctx context.Context) (err error) {
 }
 
 // nothingToArchive reports whether the archive has not begun, and no topic asks for it.
-func (r *round) nothingToArchive() bool {
-	c := r.controller
-	return !r.view.HasArchive() && !c.settings().Backup && len(c.archivedTopics(r.view)) == 0
+func (b *broker) nothingToArchive(view *metadata.View) bool {
+	return !view.HasArchive() && !b.settings().Backup && len(b.archivedTopics(view)) == 0
 }
 
 // loadBase finishes a point that an earlier round has proposed, and prepares the one after it.

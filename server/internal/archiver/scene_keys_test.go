@@ -109,20 +109,26 @@ func (s *scene) plant(args []string) (string, error) {
 	return "", nil
 }
 
-// plantedIn returns the kinds of the store's objects that have the marker. It knows nothing of the format.
-func (s *scene) plantedIn([]string) (string, error) {
+// plantedIn returns the kinds of the store's objects that have the marker, or another text. It knows nothing
+// of the format.
+func (s *scene) plantedIn(args []string) (string, error) {
+	text := marker
+	if len(args) > 0 {
+		text = args[0]
+	}
+
 	kinds := map[string]bool{}
 	for name, size := range s.store.objects(s.observer(), "") {
 		content, err := s.store.GetRange(s.observer(), name, 0, size)
-		if err == nil && hasMarker(content) { // a sweep may have deleted it
+		if err == nil && hasText(content, text) { // a sweep may have deleted it
 			kinds[strings.TrimPrefix(path.Ext(name), ".")] = true
 		}
 	}
 	return listOrNone(slices.Sorted(maps.Keys(kinds)), " "), nil
 }
 
-// hasMarker also searches what any gzip header in the content leads to.
-func hasMarker(content []byte) bool {
+// hasText also searches what any gzip header in the content leads to.
+func hasText(content []byte, text string) bool {
 	for at := range content {
 		if !bytes.HasPrefix(content[at:], []byte{0x1f, 0x8b}) {
 			continue
@@ -133,9 +139,9 @@ func hasMarker(content []byte) bool {
 		}
 
 		unpacked, _ := io.ReadAll(unpacker) // other bytes follow the stream
-		if bytes.Contains(unpacked, []byte(marker)) {
+		if bytes.Contains(unpacked, []byte(text)) {
 			return true
 		}
 	}
-	return bytes.Contains(content, []byte(marker))
+	return bytes.Contains(content, []byte(text))
 }

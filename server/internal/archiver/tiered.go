@@ -119,6 +119,18 @@ func (l *tieredLog) ArchivedBytes() (int64, bool) {
 	return archive.Sum(entry.Pages...).Bytes + entry.Packed.Bytes, true
 }
 
+// Erased implements routing.Log. It also changes once the chunks have lost an order's records.
+func (l *tieredLog) Erased() uint64 {
+	view := l.a.view()
+	if !view.HasOrders() || !view.ArchiveStart(l.id.Topic, l.id.Partition).Tiered {
+		return l.Log.Erased()
+	}
+
+	// Both come to be the same ID, so an exclusive or would not change.
+	root, _ := l.a.catalog.current()
+	return l.Log.Erased() + root.entry(l.id).Erased
+}
+
 // OffsetForTerm implements routing.Log. The local log may have forgotten the term of an archived
 // batch, and a consumer would take "unknown" for a truncation.
 func (l *tieredLog) OffsetForTerm(t segment.Term) (segment.Term, segment.Offset, bool) {
@@ -260,8 +272,7 @@ func (l *tieredLog) blocksAhead(blocks []archive.Extent, at int, read log.Slice)
 // abortedIn returns a block's aborted transactions that overlap the offsets from first on and below end.
 func abortedIn(block archive.Extent, first, end segment.Offset) []segment.AbortedTransaction {
 	var overlapping []segment.AbortedTransaction
-	for _, a := range block.Aborted {
-		t := segment.AbortedTransaction{ProducerID: a.Producer, First: segment.Offset(a.First), Last: segment.Offset(a.Last)}
+	for _, t := range block.AbortedTransactions() {
 		if t.Last >= first && t.First < end {
 			overlapping = append(overlapping, t)
 		}

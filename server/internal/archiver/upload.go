@@ -154,6 +154,7 @@ func (u *upload) run(ctx context.Context, jobs []*job, readFor time.Duration) {
 	workers.Wait()
 
 	u.putPack(ctx, u.pack)
+	u.eraseChunks(ctx, jobs)
 	u.sealClearChunks(ctx, jobs)
 }
 

@@ -31,6 +31,8 @@ type uploadRequest struct {
 	Within time.Duration
 	// Until has, by a schedule's ID, the offset at which each of its partitions must end at most.
 	Until map[string][]int64
+	// DropPacks is the round of the newest pack with erased records, or 0.
+	DropPacks int64
 }
 
 type uploadResponse struct {
@@ -102,6 +104,7 @@ func (u *uploader) upload(ctx context.Context, r uploadRequest) (uploadResponse,
 		return uploadResponse{}, err
 	}
 	up.buildOn(base, jobs)
+	takeOrders(view, jobs, r.DropPacks)
 	u.lastCopies.forgetDeleted(u.view())
 
 	jobs = confirmed(ctx, jobs, r.Confirm)

@@ -17,8 +17,9 @@ import (
 	"github.com/millrace/millrace/internal/tools/erasure"
 )
 
-const eraseHelp = `Remove chosen records from every replica, for good. No offset changes, and later records stay.
-A GLOB such as 'shop.*' selects topics. Write [l]ist or [s]tatus for a topic with such a name.
+const eraseHelp = `Remove chosen records from every replica and the archive, for good. No offset changes, and later
+records stay. A GLOB such as 'shop.*' selects topics. Write [l]ist or [s]tatus for a topic with such
+a name.
 
 Records are chosen as in search, over all time, and aborted and uncommitted ones too. --key and
 --keys-from mean every earlier record with those keys, in each form in which they are stored.
@@ -32,7 +33,7 @@ leaders are clean, and then looks for letters once more.
 
 It needs Read, Alter and Delete on every topic, and Write for tombstones. Nothing begins after a
 denial (exit code 4) or an incomplete search (3), or if a key has changed since it was shown (5).
-Archived topics are refused. Backups, mirrors, tables and what consumers have stored keep the records.`
+Backups, mirrors, tables and what consumers have stored keep the records.`
 
 type eraseOptions struct {
 	app      *app.App
@@ -91,7 +92,7 @@ func (o *eraseOptions) addFlags(c *cobra.Command) {
 	flags.StringVar(&o.registry, "registry", "", "the URL of a schema registry to use in place of the cluster's own")
 	flags.BoolVar(&o.dryRun, "dry-run", false, "only show what would be erased")
 	flags.BoolVarP(&o.yes, "yes", "y", false, "do not ask")
-	flags.BoolVar(&o.wait, "wait", false, "wait until all replicas are clean, and print the status")
+	flags.BoolVar(&o.wait, "wait", false, "wait until only what expires by itself is left, and print the status")
 
 	for _, name := range []string{"keys-from", "filter", "text"} {
 		flag := flags.Lookup(name)
@@ -286,6 +287,11 @@ func (o *eraseOptions) carryOut(ctx context.Context, eraser *erasure.Eraser, pla
 	err := o.app.Print(out, func(w io.Writer) { out.writeOutcome(w, out.Records-planned.Records) })
 	if err != nil || out.Status == nil {
 		return err
+	}
+
+	// What expires by itself needs nobody, unlike a leftover.
+	if len(out.Status.Leftovers) == 0 {
+		return nil
 	}
 	return out.Status.exit()
 }

@@ -235,8 +235,5 @@ func classifyErasure(ctx context.Context, a *app.App, err error) (code int, name
 
 	err = client.Typed(err)
 	code, name = app.Classify(err)
-	if name == kerr.PolicyViolation.Message && strings.Contains(err.Error(), "the archive has") {
-		return code, name, "archived topics cannot be erased, so leave it out of the globs"
-	}
 	return code, name, a.HintFor(err)
 }

@@ -33,14 +33,18 @@ func newEraseStatusCmd(a *app.App) *cobra.Command {
 		Use:   "status NUMBER [--wait]",
 		Short: "Show where an erasure's records may still be; exit 1 unless clean",
 		Long: `Ask every broker what its disk still has of an erasure's records, and name the places that an
-erasure does not reach. The exit code is 0 once all brokers are clean, and 1 before. A broker that
-is away is not clean, nor is one with quarantined or torn files, until an operator removes those.`,
+erasure does not reach. The exit code is 0 once all places are clean, and 1 before. A broker that
+is away is not clean, nor is one with quarantined or torn files, until an operator removes those.
+
+The archive is clean once its points from before the erasure have expired, by default after a week.
+No command deletes them. To have them go sooner, start all brokers with a lower
+millrace.archive.keep.ms, which also shortens how far back any restore reaches.`,
 		Example: `  millrace erase status 12
   millrace erase status 12 --wait --format json`,
 		Args:              app.Exactly(1, "the number of an erasure"),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	})
-	c.Flags().BoolVar(&wait, "wait", false, "wait until all replicas are clean")
+	c.Flags().BoolVar(&wait, "wait", false, "wait until only what expires by itself is left")
 
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		number, err := strconv.ParseUint(args[0], 10, 64)
