@@ -100,8 +100,9 @@ func copyFolder(t *testing.T, from, to string) {
 	}
 }
 
-func newErasureScene(t *testing.T) *erasureScene {
-	config := localcluster.Config{Binary: testbinary.Build(t), Ports: freePorts(t, 3)}
+// newErasureScene takes further arguments of the brokers.
+func newErasureScene(t *testing.T, args ...string) *erasureScene {
+	config := localcluster.Config{Binary: testbinary.Build(t), Ports: freePorts(t, 3), Args: args}
 	s := &erasureScene{stage: newDefaultStage(t, config), t: t, marker: rand.Text()}
 	s.create(t, erasedTopic)
 	return s
@@ -190,8 +191,11 @@ func (s *erasureScene) withoutMarker(all []*kgo.Record) []record {
 }
 
 // find returns the lines that the script prints for a folder.
-func (s *erasureScene) find(folder string) []string {
-	script := exec.CommandContext(s.t.Context(), "python3", "-S", "-B", "unpack/find_marker.py", s.marker, folder)
+func (s *erasureScene) find(folder string) []string { return s.findText(s.marker, folder) }
+
+// findText is find for another text than the marker.
+func (s *erasureScene) findText(text, folder string) []string {
+	script := exec.CommandContext(s.t.Context(), "python3", "-S", "-B", "unpack/find_marker.py", text, folder)
 	script.Env = append(os.Environ(), "PYTHONPATH="+absolute(s.t, installed, unpackingClient, "lib"))
 	script.Stderr = s.t.Output()
 

@@ -1,16 +1,18 @@
-"""Finds a text in all files below a folder, also inside compressed batches and the journal's sectors.
+"""Finds a text in all files below a folder, also in batches, the journal and the archive's documents.
 
     find_marker.py TEXT FOLDER
 
-For each find it prints the file's path within the folder, a tab, and "raw" or the batch's codec.
+For each find it prints the file's path within the folder, a tab, and "raw", "document" or a codec.
 It shares no code with the broker, and trusts no manifest, index or file name: it tries every place
 that looks like the start of a batch. It fails if a whole batch cannot be unpacked.
 """
 
+import base64
 import gzip
 import re
 import struct
 import sys
+import zlib
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -30,6 +32,11 @@ MAGIC = re.compile(rb"\x02(?=.{4}\x00)", re.DOTALL)
 JOURNAL_HEAD = 4096
 SECTOR_BYTES = 512
 SECTOR_HEAD = 20
+
+# A document of the archive has a magic and its format's number, and then JSON, which may be in gzip.
+DOCUMENT = re.compile(rb"MLRA\x00\x00\x00.", re.DOTALL)
+GZIP_MAGIC = b"\x1f\x8b"
+BASE64_STRING = re.compile(rb'"([A-Za-z0-9+/]+={0,2})"')
 
 XERIAL_MAGIC = b"\x82SNAPPY\x00"
 XERIAL_HEAD = 16
@@ -93,6 +100,19 @@ def codecs_with(marker: bytes, content: bytes) -> Iterator[str]:
             yield name
 
 
+def documents(content: bytes) -> Iterator[bytes]:
+    """Yields the JSON of each document, and the bytes that its strings can stand for."""
+    for match in DOCUMENT.finditer(content):
+        text = content[match.end() :]
+        if text.startswith(GZIP_MAGIC):
+            text = zlib.decompressobj(wbits=zlib.MAX_WBITS | 16).decompress(text)
+
+        yield text
+        for string in BASE64_STRING.findall(text):
+            if len(string) % 4 == 0:
+                yield base64.b64decode(string)
+
+
 def without_sector_heads(content: bytes) -> bytes:
     """Joins the payloads of a journal. A commit may run over the end of the ring, so all come twice."""
     starts = range(JOURNAL_HEAD, len(content), SECTOR_BYTES)
@@ -109,6 +129,9 @@ def finds_in(marker: bytes, content: bytes) -> set[str]:
         if marker in form:
             finds.add("raw")
         finds.update(codecs_with(marker, form))
+
+    if any(marker in text for text in documents(content)):
+        finds.add("document")
     return finds
 
 
