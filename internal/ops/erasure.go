@@ -4,7 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/protocol/tags"
@@ -29,4 +31,26 @@ func CallErasure(ctx context.Context, cluster Transport, broker int32, call tags
 		return answer, ErrNoErasures
 	}
 	return answer, nil
+}
+
+// ReadOrders returns all the whole orders that a call asks for, oldest first. Any broker has them all. It sends each
+// request once, and returns [ErrNoErasures] for a cluster that cannot have orders.
+func ReadOrders(ctx context.Context, cluster Transport, broker int32, asked tags.ErasureRead) (orders []tags.ErasureOrder, _ error) {
+	for {
+		answer, err := CallErasure(ctx, cluster, broker, tags.ErasureRequest{Read: &asked})
+		switch {
+		case err != nil:
+			return nil, err
+		case answer.Code != 0:
+			return nil, fmt.Errorf("%s: %w", answer.Message, kerr.ErrorForCode(answer.Code))
+		case answer.Page == nil:
+			return nil, ErrOmitted
+		}
+
+		orders = append(orders, answer.Page.Orders...)
+		if !answer.Page.HasMore || len(answer.Page.Orders) == 0 {
+			return orders, nil
+		}
+		asked.After = orders[len(orders)-1].ID
+	}
 }

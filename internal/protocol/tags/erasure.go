@@ -19,8 +19,19 @@ type ErasureRequest struct {
 	Order *ErasureOrder `json:"order,omitempty"`
 	// List asks any broker for the orders.
 	List bool `json:"list,omitempty"`
+	// Read asks any broker for whole orders.
+	Read *ErasureRead `json:"read,omitempty"`
 	// Status asks one broker how far it has come with the erasure of this number.
 	Status uint64 `json:"status,omitempty"`
+}
+
+// ErasureRead asks for one page of whole orders. It needs only Read on their topics.
+type ErasureRead struct {
+	// Topics are ids, also of deleted topics. The call fails if the caller may not read one of them. Without any, it is
+	// about all topics that the caller may read.
+	Topics [][16]byte `json:"topics,omitempty"`
+	// After is the id of the order after which the page begins. If no order has that id, it begins with the first.
+	After uint64 `json:"after,omitempty"`
 }
 
 // ErasureRoll has all replicas of a partition close their segments, so that each can rewrite them by itself.
@@ -38,6 +49,8 @@ type ErasureOrder struct {
 	ID uint64 `json:"id"`
 	// Erasure is the number of the erasure that the order adds to, or 0 for a new one.
 	Erasure uint64 `json:"erasure,omitempty"`
+	// Time is when the order was given. Only the answer to Read has it.
+	Time time.Time `json:"time,omitzero"`
 	// Salt is random. Keys has the [ErasureKeyHash] of each chosen key, one after the other.
 	Salt   [16]byte       `json:"salt"`
 	Keys   []byte         `json:"keys,omitempty"`
@@ -47,6 +60,8 @@ type ErasureOrder struct {
 // ErasureTopic is one topic's part of an order.
 type ErasureTopic struct {
 	ID [16]byte `json:"id"`
+	// Name is only in the answer to Read.
+	Name string `json:"name,omitempty"`
 	// Partitions are in ascending order.
 	Partitions []ErasurePartition `json:"partitions"`
 }
@@ -86,6 +101,8 @@ type ErasureResponse struct {
 	Erasure uint64 `json:"erasure,omitempty"`
 	// Orders answers List, oldest first. It has only the topics that the caller may read.
 	Orders []ErasureListed `json:"orders,omitempty"`
+	// Page answers Read.
+	Page *ErasurePage `json:"page,omitempty"`
 	// Status answers Status.
 	Status *ErasureStatus `json:"status,omitempty"`
 }
@@ -110,6 +127,13 @@ type ErasureListed struct {
 	Topics  []string  `json:"topics"`
 	Keys    int       `json:"keys"`
 	Offsets int       `json:"offsets"`
+}
+
+// ErasurePage has whole orders, oldest first, each with only the topics that were asked for.
+type ErasurePage struct {
+	Orders []ErasureOrder `json:"orders,omitempty"`
+	// HasMore says that further orders follow the last of these.
+	HasMore bool `json:"has_more,omitempty"`
 }
 
 // ErasureStatus is what one broker's data directory may still have of an erasure's records.

@@ -28,6 +28,8 @@ const (
 	erasureCallTime = 20 * time.Second
 	// rollsAtOnce bounds how many partitions one call rolls concurrently.
 	rollsAtOnce = 128
+	// pageEntries is the number of keys, offsets and partitions after which a page takes no further order.
+	pageEntries = 50_000
 )
 
 // Erasures is what the calls about erasures need of the replication layer.
@@ -97,6 +99,8 @@ func (h *erasureHandler) answer(ctx context.Context, r *request, content []byte)
 		r.client.dispatcher.audit.Erasure(r.client.Session, topicNames(view, call.Order), answer.Erasure, failure)
 	case call.List:
 		answer.Orders = listOrders(r, view)
+	case call.Read != nil:
+		answer.Page, failure = readOrders(r, view, *call.Read)
 	case call.Status > 0:
 		answer.Status, failure = h.status(r, view, call.Status)
 	default:
@@ -284,6 +288,89 @@ func listOrders(r *request, view *metadata.View) (all []tags.ErasureListed) {
 		}
 	}
 	return all
+}
+
+// readOrders returns a page of whole orders.
+func readOrders(r *request, view *metadata.View, asked tags.ErasureRead) (*tags.ErasurePage, *apierror.Error) {
+	isWanted, failure := wantedTopics(r, view, asked.Topics)
+	if failure != nil {
+		return nil, failure
+	}
+
+	orders := slices.Collect(view.Orders())
+	after := slices.IndexFunc(orders, func(o *metadata.OrderErasure) bool { return o.ID == asked.After })
+
+	page := &tags.ErasurePage{}
+	entries := 0
+	for _, order := range orders[after+1:] {
+		if !slices.ContainsFunc(order.Topics, isWanted) {
+			continue
+		}
+		if entries >= pageEntries {
+			page.HasMore = true
+			break
+		}
+
+		whole, size := wholeOrder(order, isWanted)
+		page.Orders = append(page.Orders, whole)
+		entries += size
+	}
+	return page, nil
+}
+
+// wantedTopics returns the test for the parts of orders that a caller gets. It fails for an id that the caller may not
+// read, since an empty answer would say that nothing is to be erased.
+func wantedTopics(r *request, view *metadata.View, ids [][16]byte) (func(metadata.ErasedTopic) bool, *apierror.Error) {
+	mayRead := func(t metadata.ErasedTopic) bool { return r.client.caller.MayRead(view, t.Name, segment.TopicID{}) }
+	if len(ids) == 0 {
+		return mayRead, nil
+	}
+
+	denied := apierror.New(kerr.TopicAuthorizationFailed, "the orders of a topic's erasures need Read on that topic")
+	asked := map[segment.TopicID]bool{}
+	for _, id := range ids {
+		if !r.client.caller.MayRead(view, "", id) {
+			return nil, denied
+		}
+		asked[id] = true
+	}
+
+	// Only the orders still have the name of a deleted topic.
+	isDenied := func(t metadata.ErasedTopic) bool { return asked[t.ID] && !mayRead(t) }
+	for order := range view.Orders() {
+		if slices.ContainsFunc(order.Topics, isDenied) {
+			return nil, denied
+		}
+	}
+	return func(t metadata.ErasedTopic) bool { return asked[t.ID] }, nil
+}
+
+// wholeOrder returns an order with its wanted topics, and the number of its keys, offsets and partitions.
+func wholeOrder(order *metadata.OrderErasure, isWanted func(metadata.ErasedTopic) bool) (whole tags.ErasureOrder, entries int) {
+	whole = tags.ErasureOrder{ID: order.ID, Erasure: order.Erasure, Time: time.UnixMilli(order.Time).UTC(), Salt: order.Salt}
+	for _, hash := range order.Keys {
+		whole.Keys = append(whole.Keys, hash[:]...)
+	}
+	entries = len(order.Keys)
+
+	for _, t := range order.Topics {
+		if !isWanted(t) {
+			continue
+		}
+
+		topic := tags.ErasureTopic{ID: t.ID, Name: t.Name}
+		for _, p := range t.Partitions {
+			partition := tags.ErasurePartition{Partition: p.Partition, End: int64(p.End), Term: int32(p.Term)}
+			for _, offset := range p.Offsets {
+				partition.Offsets = append(partition.Offsets, int64(offset))
+			}
+
+			topic.Partitions = append(topic.Partitions, partition)
+			entries += 1 + len(p.Offsets)
+		}
+		whole.Topics = append(whole.Topics, topic)
+	}
+	return whole, entries
 }
 
 // status needs Read on all topics of the erasure. Without some replicas, a status could pass for a clean one.
