@@ -176,6 +176,7 @@ test-external: ## tests with other programs; ONLY=programs, capture, tables, agg
 	$(call part,stores) $(GO) test -count=1 -vet=off $(call tags,external azure) -run '^TestAzurite' $(GOTESTFLAGS) ./cmd/internal/connector/iceberg
 	$(call part,move-in) $(GO) test -count=1 -vet=off $(call tags,movein) -v -run TestMoveIn ./internal/testing/movein $(GOTESTFLAGS)
 	$(call part,erasure) $(GO) test -count=1 -vet=off $(call tags,external) -run '^TestExternal' $(GOTESTFLAGS) ./internal/testing/interop
+	$(call part,erasure) $(GO) test -count=1 -vet=off $(call tags,external) -run '^TestExternalErasure' $(GOTESTFLAGS) ./cmd/internal/connector/iceberg
 
 test-chart: ## the Helm chart and the image on a Kubernetes API server (Linux, root, iproute2, micromamba, PostgreSQL)
 	$(GO) test -count=1 -vet=off $(call tags,chart) -timeout 30m -v $(GOTESTFLAGS) ./internal/testing/charttest

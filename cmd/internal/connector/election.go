@@ -122,6 +122,7 @@ func standBy(ctx context.Context, env *Env, cluster *client.Client, won <-chan s
 
 		env.clearGauges()
 		env.SetViews(connectorstatus.Views{})
+		env.SetErased(connectorstatus.Erased{})
 		if err := checkTakeover(ctx, env, cluster, check); err != nil {
 			return err
 		}

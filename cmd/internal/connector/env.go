@@ -58,6 +58,7 @@ type Env struct {
 	positionIn  string
 	activity    string
 	views       connectorstatus.Views
+	erased      connectorstatus.Erased
 	lagSeconds  *float64
 	gauges      map[string]int64 // those that are known
 	lastError   string
@@ -196,6 +197,20 @@ func (e *Env) SetViews(views connectorstatus.Views) {
 	}
 }
 
+// SetErased says how far the connector has come with erasures. It stays in the last report of a copy that stops.
+func (e *Env) SetErased(erased connectorstatus.Erased) {
+	erased.Obstacle = shown(erased.Obstacle)
+
+	e.mu.Lock()
+	isNew := e.erased != erased
+	e.erased = erased
+	e.mu.Unlock()
+
+	if isNew {
+		e.changed()
+	}
+}
+
 // NotePosition says that the connector has stored a position in a source, which the type names as it likes.
 // The reports keep that until the connector is deleted, and so outlive offsets that expire.
 func (e *Env) NotePosition(source string) {
@@ -326,6 +341,7 @@ func (e *Env) Report() connectorstatus.Report {
 		StateAgeSeconds: seconds(time.Since(e.enteredAt)),
 		Activity:        e.activity,
 		Views:           e.views,
+		Erased:          e.erased,
 		LagSeconds:      e.lagSeconds,
 		Gauges:          maps.Clone(e.gauges),
 		LastError:       e.lastError,

@@ -151,6 +151,7 @@ type Report struct {
 	Figures  []Figure `json:"figures,omitempty"`
 	Resource Resource `json:"resource,omitzero"`
 	Topics   Topics   `json:"topics,omitzero"`
+	Erased   Erased   `json:"erased,omitzero"`
 	Views
 
 	// Time and Offset are those of the record, and are set when it is read.

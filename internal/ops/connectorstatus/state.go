@@ -29,6 +29,8 @@ type Connector struct {
 	Resource Resource
 	Figures  []Figure
 	Topics   Topics
+	// Erased is that of the newest report that tells it for the Resource.
+	Erased Erased
 	// Views are the newest among the live copies, or among all if none is live.
 	Views
 
@@ -108,6 +110,7 @@ func summarize(reports []Report, now time.Time) Connector {
 	c.Resource = newest.Resource
 	c.Figures = newest.Figures
 	c.Topics = newest.Topics
+	c.Erased = lastErased(reports, newest.Resource.Name)
 
 	for _, report := range reports {
 		if report.isLive(now) {

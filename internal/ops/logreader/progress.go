@@ -16,6 +16,9 @@ import (
 type LastRecord struct {
 	Offset   int64  `json:"offset"`
 	Checksum uint32 `json:"crc"`
+	// An erased record has no checksum. Term is then that of its order: a record of a later term is another one.
+	IsErased bool  `json:"erased,omitempty"`
+	Term     int32 `json:"term,omitempty"`
 }
 
 // Identify returns the identity of a record by its key and value.
@@ -96,12 +99,20 @@ func (p *Progress) Accept(fetched Result) ([]*kgo.Record, error) {
 // there was no other, so any other shows another history.
 func (p *Progress) withoutKnown(records []*kgo.Record) ([]*kgo.Record, error) {
 	for len(records) > 0 && records[0].Offset < p.Next {
-		if p.identify(records[0]) != *p.Last {
+		if !p.isLast(records[0]) {
 			return nil, &OtherRecordError{p.Cursor.Partition, records[0].Offset}
 		}
 		records = records[1:]
 	}
 	return records, nil
+}
+
+// isLast reports whether a record is the last one. A replica may still have that after it was erased elsewhere.
+func (p *Progress) isLast(r *kgo.Record) bool {
+	if p.Last.IsErased {
+		return r.Offset == p.Last.Offset && r.LeaderEpoch <= p.Last.Term
+	}
+	return p.identify(r) == *p.Last
 }
 
 // noteEnd moves CompleteAt. It goes by an earlier end, since under load a read may never reach the present one.

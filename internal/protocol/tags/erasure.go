@@ -127,6 +127,10 @@ type ErasureListed struct {
 	Topics  []string  `json:"topics"`
 	Keys    int       `json:"keys"`
 	Offsets int       `json:"offsets"`
+
+	// ID is the order's. TopicIDs has the id of each of the Topics.
+	ID       uint64     `json:"id"`
+	TopicIDs [][16]byte `json:"topic_ids"`
 }
 
 // ErasurePage has whole orders, oldest first, each with only the topics that were asked for.

@@ -28,7 +28,10 @@ var (
 	Java = &Reader{Name: "Java", script: script{file: "with_java.py", needsSpark: true}}
 )
 
-var inspector = script{file: "check_table.py"}
+var (
+	inspector = script{file: "check_table.py"}
+	finder    = script{file: "find_in_table.py"}
+)
 
 // Reader is a program that reads tables. It is safe for concurrent use.
 type Reader struct {
@@ -172,6 +175,16 @@ func Inspect(t testing.TB, table Table) (Report, error) {
 	return report, err
 }
 
+// Find unpacks every file below the directory of a table, and returns the kind and the path of each that has a text.
+func Find(t testing.TB, table Table, text string) (finds []string, _ error) {
+	t.Helper()
+	search := newRequest(t, table, Query{})
+	search.Find = text
+
+	err := finder.call(search, &finds)
+	return finds, err
+}
+
 // request is the Request of protocol.py.
 type request struct {
 	Query
@@ -179,6 +192,7 @@ type request struct {
 	S3       map[string]string `json:"s3,omitempty"`
 	Catalog  *Catalog          `json:"catalog,omitempty"`
 	Browse   bool              `json:"browse,omitempty"`
+	Find     string            `json:"find,omitempty"`
 }
 
 func newRequest(t testing.TB, table Table, query Query) request {

@@ -118,7 +118,9 @@ func (e *Eraser) Status(ctx context.Context, number uint64) (Status, error) {
 	}
 	asking.Wait()
 
-	return combine(first.Status, answers), context.Cause(ctx)
+	status := combine(first.Status, answers)
+	status.Holders = append(status.Holders, e.tableHolders(ctx, number)...)
+	return status, context.Cause(ctx)
 }
 
 // combine returns the status of the cluster. answers are those of first.Brokers, in their order.

@@ -18,7 +18,7 @@ import (
 
 // alwaysUnreached are the places about which the cluster cannot tell.
 var alwaysUnreached = []string{
-	"backups, archives, mirrors' copies, Iceberg tables and projections' tables",
+	"backups, archives, mirrors' copies, Iceberg tables without a line above, and projections' tables",
 	"what consumers have stored, and dead letters in topics that you may not read",
 	"the key in a tombstone, until compaction or retention removes it",
 }
@@ -66,7 +66,7 @@ func (e *Eraser) unreachedOfConnectors(ctx context.Context, topics []string) (pl
 		case !slices.Contains(topics, c.Topics.Reads):
 			// It has none of the records.
 		case c.Type == connectorstatus.IcebergType:
-			places = append(places, fmt.Sprintf("the Iceberg table that the connector %s makes of %s", c.Name, c.Topics.Reads))
+			// The status has a line for its table.
 		default:
 			places = append(places, fmt.Sprintf("what the %s connector %s has made of %s", c.Type, c.Name, c.Topics.Reads))
 		}

@@ -271,13 +271,14 @@ func topicNames(view *metadata.View, order *tags.ErasureOrder) (names []string) 
 // listOrders describes the orders, as far as the caller may read their topics.
 func listOrders(r *request, view *metadata.View) (all []tags.ErasureListed) {
 	for order := range view.Orders() {
-		listed := tags.ErasureListed{Erasure: order.Erasure, Time: time.UnixMilli(order.Time).UTC(), Keys: len(order.Keys)}
+		listed := tags.ErasureListed{ID: order.ID, Erasure: order.Erasure, Time: time.UnixMilli(order.Time).UTC(), Keys: len(order.Keys)}
 		for _, t := range order.Topics {
 			if !r.client.caller.MayRead(view, t.Name, segment.TopicID{}) {
 				continue
 			}
 
 			listed.Topics = append(listed.Topics, t.Name)
+			listed.TopicIDs = append(listed.TopicIDs, t.ID)
 			for _, p := range t.Partitions {
 				listed.Offsets += len(p.Offsets)
 			}

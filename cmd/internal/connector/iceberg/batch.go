@@ -38,14 +38,16 @@ type batch struct {
 	draft     *table.Draft
 	position  table.Position
 	gaps      []table.Gap
+	// erased has the orders whose records become no rows.
+	erased table.Orders
 
 	open         *openFile // nil before the first row
 	waiting      map[int32][]*kgo.Record
 	waitingBytes int64
 
 	rows, badRows int64
-	// firstFault names a bad record, for the log.
-	firstFault string
+	// firstBad is the place of a bad record, for the log. Its fault is left out, since that may quote the record.
+	firstBad string
 }
 
 type openFile struct {
@@ -70,6 +72,11 @@ func newBatch(t *table.Table, converter *rows.Converter, from table.Position) *b
 // add takes a page's records until it is full, and moves the position past them. It returns the rest.
 func (b *batch) add(ctx context.Context, page source.Page) (rest source.Page, err error) {
 	for i, record := range page.Records {
+		if _, isErased := b.orderFor(record); isErased {
+			// The replica has yet to remove it.
+			continue
+		}
+
 		if err := b.addRecord(ctx, record); err != nil {
 			return rest, err
 		}
@@ -84,7 +91,20 @@ func (b *batch) add(ctx context.Context, page source.Page) (rest source.Page, er
 		b.gaps = append(b.gaps, *page.Gap)
 	}
 	page.Advance(b.position)
+
+	if len(page.Records) > 0 {
+		last := page.Records[len(page.Records)-1]
+		if term, isErased := b.orderFor(last); isErased {
+			b.position.NoteErased(last.Partition, last.Offset, term)
+		}
+	}
 	return rest, nil
+}
+
+// orderFor returns the term of an order that chooses a record, if there is one.
+func (b *batch) orderFor(record *kgo.Record) (term int32, isErased bool) {
+	order, isErased := b.erased.Find(record.Partition, record.LeaderEpoch, record.Offset, record.Key)
+	return int32(order.Term), isErased
 }
 
 // addRecord writes a record, or lets it wait for the file of its day.
@@ -166,8 +186,8 @@ func (b *batch) count(record *kgo.Record, fault string) {
 	if b.follower != nil {
 		b.follower.NoteBadRow(record)
 	}
-	if b.firstFault == "" {
-		b.firstFault = fmt.Sprintf("partition %d, offset %d: %s", record.Partition, record.Offset, fault)
+	if b.firstBad == "" {
+		b.firstBad = fmt.Sprintf("partition %d, offset %d", record.Partition, record.Offset)
 	}
 }
 

@@ -3,7 +3,7 @@
 //
 // Package source reads the records, rows converts them, datafile writes Parquet, and table commits. This
 // package joins them: open.go finds the table, batch.go collects the rows of a commit, and writer.go does what
-// schedule.go says. docs/internals/tables.md has the rules.
+// schedule.go says. erase.go follows the topic's erasures. docs/internals/tables.md has the rules.
 //
 // Package columns has a table's schema, follow makes the view of a captured table, and catalog serves the
 // tables over HTTP.
@@ -49,6 +49,8 @@ type iceberg struct {
 	isWritable bool
 	// hasFailed says that an attempt has ended with an error, which the next may meet only at its commit.
 	hasFailed bool
+	// formerCleanThrough is the last order of a former topic for which no attempt needs to look at the files again.
+	formerCleanThrough uint64
 }
 
 // Identity implements [connector.Connector].

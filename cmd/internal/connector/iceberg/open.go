@@ -30,6 +30,10 @@ type opened struct {
 	position  table.Position
 	// follower is nil unless the table follows a captured one.
 	follower *follow.Follower
+
+	// firstOrders are those that orderReader has returned before any record was read. Only a writer has them.
+	firstOrders []source.Order
+	orderReader *source.OrderReader
 }
 
 // inspect checks that the location, the schemas and the topic go together, and changes nothing. If only the
@@ -64,9 +68,22 @@ func (c *iceberg) inspect(ctx context.Context, env *connector.Env, cluster *clie
 	return found, err
 }
 
-// openForWriting is inspect, after which it tests the store, and creates the table or repairs its hint.
+// openForWriting is inspect, after which it reads the topic's orders, tests the store, and creates the table or
+// repairs its hint.
 func (c *iceberg) openForWriting(ctx context.Context, env *connector.Env, cluster *client.Client) (opened, error) {
 	found, err := c.inspect(ctx, env, cluster)
+	if c.holdsFormerTopic(found, err) {
+		if err := c.eraseFormerTopic(ctx, env, cluster, found.table); err != nil {
+			return found, err
+		}
+		found.position.LastRecords = found.table.Position().LastRecords
+	}
+	if err != nil {
+		return found, err
+	}
+
+	found.orderReader = &source.OrderReader{Cluster: cluster, TopicID: found.position.TopicID}
+	found.firstOrders, err = found.orderReader.Next(ctx)
 	if err != nil {
 		return found, err
 	}
@@ -94,6 +111,21 @@ func (c *iceberg) openForWriting(ctx context.Context, env *connector.Env, cluste
 
 	env.NotePosition(c.canonicalLocation)
 	return found, nil
+}
+
+// holdsFormerTopic reports whether the results of inspect show a table whose topic is gone, or is followed by a copy.
+func (c *iceberg) holdsFormerTopic(found opened, err error) bool {
+	if found.table == nil {
+		return false
+	}
+
+	stored := found.table.Position()
+	if err == nil {
+		return stored.TopicID != found.position.TopicID
+	}
+
+	isGone := errors.Is(err, source.ErrCreatedAgain) || errors.As(err, new(source.MissingTopicError))
+	return isGone && stored.Topic == c.topic
 }
 
 func (c *iceberg) tableOptions() table.Options {

@@ -82,7 +82,7 @@ func showCommit(env *connector.Env, b *batch) {
 	env.Counter(badRecordsCounter).Add(b.badRows)
 
 	if b.badRows > 0 {
-		env.Log.Warn("bad records became rows with kafka_error", "count", b.badRows, "first", b.firstFault)
+		env.Log.Warn("bad records became rows with kafka_error", "count", b.badRows, "first", b.firstBad)
 	}
 
 	for _, gap := range b.gaps {

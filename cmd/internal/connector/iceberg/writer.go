@@ -27,7 +27,9 @@ const (
 type writer struct {
 	opened
 	env      *connector.Env
+	cluster  *client.Client
 	schedule schedule
+	eraser   eraser
 
 	told progress
 
@@ -50,11 +52,15 @@ func newWriter(env *connector.Env, found opened, commitInterval time.Duration) *
 
 // run works until ctx ends or something fails.
 func (w *writer) run(ctx context.Context, cluster *client.Client) error {
+	w.cluster = cluster
+	w.learnOrders(w.firstOrders)
+
 	w.showTotals()
 	w.commitProgress(ctx)
 
 	from := w.position.Clone()
 	updates := make(chan source.Update)
+	orders := make(chan []source.Order)
 	working, end := context.WithCancelCause(ctx)
 
 	var background sync.WaitGroup
@@ -62,6 +68,7 @@ func (w *writer) run(ctx context.Context, cluster *client.Client) error {
 	defer end(nil)
 
 	background.Go(func() { w.showLag(working) })
+	background.Go(func() { w.watchOrders(working, orders) })
 	background.Go(func() {
 		err := source.Read(working, cluster, from, updates)
 		end(err)
@@ -80,12 +87,12 @@ func (w *writer) run(ctx context.Context, cluster *client.Client) error {
 		w.env.Running()
 	}
 
-	err := w.handleAll(working, updates)
+	err := w.handleAll(working, updates, orders)
 	return cmp.Or(context.Cause(working), err)
 }
 
-// handleAll handles updates until working ends, and then commits the last batch.
-func (w *writer) handleAll(working context.Context, updates <-chan source.Update) error {
+// handleAll handles updates and orders until working ends, and then commits the last batch.
+func (w *writer) handleAll(working context.Context, updates <-chan source.Update, orders <-chan []source.Order) error {
 	// Appends go on for a while after that. Upkeep does not.
 	appending, cancel := context.WithCancel(context.WithoutCancel(working))
 	defer cancel()
@@ -97,6 +104,12 @@ func (w *writer) handleAll(working context.Context, updates <-chan source.Update
 		select {
 		case update := <-updates:
 			if err := w.handle(working, appending, update); err != nil {
+				return err
+			}
+
+		case arrived := <-orders:
+			w.learnOrders(arrived)
+			if err := w.eraseIfDue(working, appending); err != nil {
 				return err
 			}
 
@@ -137,6 +150,10 @@ func (w *writer) handle(working, appending context.Context, update source.Update
 		if err := w.followDescription(working, appending); err != nil {
 			return err
 		}
+	}
+
+	if err := w.eraseIfDue(working, appending); err != nil {
+		return err
 	}
 
 	due := w.schedule.next(time.Now(), situation{hasBatch: w.batch != nil, isBehind: update.Behind})
@@ -200,6 +217,7 @@ func (w *writer) beginBatch() {
 	if w.batch == nil {
 		w.batch = newBatch(w.table, w.converter, w.position)
 		w.batch.follower = w.follower
+		w.batch.erased = w.eraser.ahead
 		w.schedule.batchBegan = time.Now()
 	}
 }

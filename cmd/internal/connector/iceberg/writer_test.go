@@ -69,7 +69,7 @@ func TestStopCommitsAFileForEachDay(t *testing.T) {
 
 	stopped, stop := context.WithCancel(t.Context())
 	stop()
-	expectError(t, w.handleAll(stopped, nil), "canceled")
+	expectError(t, w.handleAll(stopped, nil, nil), "canceled")
 
 	r.expect(2, 3, 3, 5, 5)
 	if files := w.table.Totals().Files; files != 3 {

@@ -160,8 +160,15 @@ class Inspection:
         first = self.first_entries.get(name)
 
         if first:
-            for field in ["sequence_number", "file_sequence_number", "data_file"]:
+            for field in ["sequence_number", "file_sequence_number"]:
                 found.equal(f"{field} in a later manifest", entry[field], first[field])
+
+            file = first["data_file"]
+            if entry["status"] == DELETED and not entry["data_file"]["lower_bounds"]:
+                # Bounds are optional, and those of a file with erased rows are left out.
+                file = file | {name: entry["data_file"][name] for name in ["lower_bounds", "upper_bounds"]}
+            found.equal("data_file in a later manifest", entry["data_file"], file)
+
             if entry["status"] != DELETED:
                 found.equal("snapshot_id in a later manifest", entry["snapshot_id"], first["snapshot_id"])
         elif entry["status"] != DELETED:
@@ -225,6 +232,10 @@ def check_summary(
 ) -> None:
     if summary["operation"] == "append":
         found.require(not deleted, "an append deletes files")
+    elif summary["operation"] == "delete":
+        found.require(bool(deleted) and not added, "a delete adds files, or deletes none")
+    elif summary["operation"] == "overwrite":
+        found.require(0 < rows(added) < rows(deleted), "an overwrite keeps all rows, or none")
     else:
         found.equal("operation", summary["operation"], "replace")
         found.equal("the number of rows that replace others", rows(added), rows(deleted))

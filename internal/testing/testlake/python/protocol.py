@@ -40,6 +40,7 @@ class Request(TypedDict, total=False):
     sql: str
     catalog: Catalog
     browse: bool
+    find: str
 
 
 def catalog_properties(catalog: Catalog) -> dict[str, str]:

@@ -38,6 +38,14 @@ const (
 // TimestampName is the column whose UTC day partitions every table.
 const TimestampName = "kafka_timestamp"
 
+// The columns by which an erasure finds its rows, and the one that a bad row fills.
+const (
+	PartitionName = "kafka_partition"
+	OffsetName    = "kafka_offset"
+	RecordKeyName = "kafka_key"
+	ErrorName     = "kafka_error"
+)
+
 // Type is the type of a field.
 type Type struct {
 	Kind Kind

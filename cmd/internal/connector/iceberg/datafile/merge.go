@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/parquet-go/parquet-go/format"
 )
@@ -20,49 +21,73 @@ func (w *Writer) AppendFile(ctx context.Context, data []byte) error {
 // sourceFile is a file whose rows are being copied.
 type sourceFile struct {
 	data    []byte
+	footer  *format.FileMetaData
 	leaves  []leaf
 	decoder pageDecoder
 }
 
+func openSource(data []byte) (*sourceFile, error) {
+	footer, err := readFooter(data)
+	if err != nil {
+		return nil, err
+	}
+
+	leaves, err := findLeaves(footer.Schema)
+	return &sourceFile{data: data, footer: footer, leaves: leaves}, err
+}
+
+// recoverMalformed is deferred by what reads a file. Offsets and lengths are trusted once the file's checksum
+// is right. Should one be out of range all the same, that must not end the other connectors of the process.
+func recoverMalformed(err *error) {
+	if cause := recover(); cause != nil {
+		*err = fmt.Errorf("the file is malformed: %v", cause)
+	}
+}
+
 func (w *Writer) appendFile(ctx context.Context, data []byte) (err error) {
-	// Offsets and lengths are trusted once the file's checksum is right. Should one be out of range
-	// all the same, that must not end the other connectors of the process.
-	defer func() {
-		if cause := recover(); cause != nil {
-			err = fmt.Errorf("the file is malformed: %v", cause)
-		}
-	}()
+	defer recoverMalformed(&err)
 
 	if err := w.pending.keepAtMost(0); err != nil {
 		return err
 	}
 
-	footer, err := readFooter(data)
+	source, err := openSource(data)
 	if err != nil {
 		return err
 	}
-	leaves, err := findLeaves(footer.Schema)
-	if err != nil {
-		return err
-	}
-	origins, err := project(w.layout.leaves, leaves, columnSizes(footer, len(leaves)))
+	return w.copyRows(ctx, source, make([]bool, source.footer.NumRows))
+}
+
+// copyRows adds the rows of a file. dropped says for each whether it is left out.
+func (w *Writer) copyRows(ctx context.Context, source *sourceFile, dropped []bool) error {
+	origins, err := project(w.layout.leaves, source.leaves, columnSizes(source.footer, len(source.leaves)))
 	if err != nil {
 		return err
 	}
 
-	source := sourceFile{data: data, leaves: leaves}
-	for _, group := range footer.RowGroups {
+	for _, group := range source.footer.RowGroups {
 		for i := range w.columns {
 			column := &w.columns[i]
-			if err := source.copyChunk(ctx, &group, origins[i], column); err != nil {
+			if err := source.copyChunk(ctx, &group, origins[i], column, dropped); err != nil {
 				return fmt.Errorf("column %s: %w", column.leaf, err)
 			}
 		}
-		if err := w.countRows(group.NumRows); err != nil {
+
+		if err := w.countRows(countKept(dropped[:group.NumRows])); err != nil {
 			return err
 		}
+		dropped = dropped[group.NumRows:]
 	}
 	return nil
+}
+
+func countKept(dropped []bool) (kept int64) {
+	for _, isDropped := range dropped {
+		if !isDropped {
+			kept++
+		}
+	}
+	return kept
 }
 
 // columnSizes returns the uncompressed bytes of each column.
@@ -76,10 +101,33 @@ func columnSizes(footer *format.FileMetaData, columns int) []int64 {
 	return sizes
 }
 
-// copyChunk gives a column its values for every row of a row group.
-func (s *sourceFile) copyChunk(ctx context.Context, group *format.RowGroup, from origin, to *columnWriter) error {
+// copyChunk gives a column its values for the rows of a row group. dropped begins at the group's first row.
+func (s *sourceFile) copyChunk(ctx context.Context, group *format.RowGroup, from origin, to *columnWriter, dropped []bool) error {
 	stored := &s.leaves[from.column]
-	metadata := &group.Columns[from.column].MetaData
+
+	return s.eachPage(ctx, group, from.column, func(decoded *page) error {
+		ofPage := dropped[:decoded.rows()]
+		dropped = dropped[len(ofPage):]
+		if slices.Contains(ofPage, true) {
+			decoded = decoded.without(stored, ofPage)
+		}
+
+		if from.added {
+			to.addNulls(decoded, from.parent)
+		} else {
+			to.addPage(decoded, stored)
+		}
+
+		if !to.isPageFull() {
+			return nil
+		}
+		return to.endPage()
+	})
+}
+
+// eachPage visits the pages of one column in a row group. A page is valid only during the call.
+func (s *sourceFile) eachPage(ctx context.Context, group *format.RowGroup, column int, visit func(*page) error) error {
+	metadata := &group.Columns[column].MetaData
 	pages := bytes.NewBuffer(s.data[metadata.DataPageOffset:][:metadata.TotalCompressedSize])
 
 	var rows int64
@@ -87,21 +135,15 @@ func (s *sourceFile) copyChunk(ctx context.Context, group *format.RowGroup, from
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if err := s.decoder.decode(stored, pages); err != nil {
+		if err := s.decoder.decode(&s.leaves[column], pages); err != nil {
 			return err
 		}
-		decoded := &s.decoder.page
-		rows += int64(decoded.rows())
 
-		if from.added {
-			to.addNulls(decoded, from.parent)
-		} else {
-			to.addPage(decoded, stored)
+		rows += int64(s.decoder.page.rows())
+		if rows > group.NumRows {
+			break
 		}
-		if !to.isPageFull() {
-			continue
-		}
-		if err := to.endPage(); err != nil {
+		if err := visit(&s.decoder.page); err != nil {
 			return err
 		}
 	}

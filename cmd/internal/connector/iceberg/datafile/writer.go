@@ -67,8 +67,14 @@ type rowGroup struct {
 
 // NewWriter returns a Writer of an empty file.
 func NewWriter(schema *columns.Schema) *Writer {
-	w := &Writer{}
-	w.layout, w.err = newLayout(schema)
+	l, err := newLayout(schema)
+	w := newWriter(l)
+	w.err = err
+	return w
+}
+
+func newWriter(l layout) *Writer {
+	w := &Writer{layout: l}
 	w.doneSize = w.layout.footerBytesPerRowGroup()
 
 	w.columns = make([]columnWriter, len(w.layout.leaves))

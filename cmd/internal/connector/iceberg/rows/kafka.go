@@ -22,15 +22,15 @@ func kafkaFields() []columns.Field {
 	}}
 
 	return []columns.Field{
-		{ID: 1, Name: "kafka_partition", Type: columns.Type{Kind: columns.Int}, Required: true},
-		{ID: 2, Name: "kafka_offset", Type: columns.Type{Kind: columns.Long}, Required: true},
+		{ID: 1, Name: columns.PartitionName, Type: columns.Type{Kind: columns.Int}, Required: true},
+		{ID: 2, Name: columns.OffsetName, Type: columns.Type{Kind: columns.Long}, Required: true},
 		{ID: 3, Name: columns.TimestampName, Type: columns.Type{Kind: columns.TimestampTZ}, Required: true},
-		{ID: 4, Name: "kafka_key", Type: columns.Type{Kind: columns.Binary}},
+		{ID: 4, Name: columns.RecordKeyName, Type: columns.Type{Kind: columns.Binary}},
 		{ID: 5, Name: "kafka_headers", Type: headers, Required: true},
 		{ID: 6, Name: "kafka_tombstone", Type: columns.Type{Kind: columns.Boolean}, Required: true},
 		{ID: 12, Name: "kafka_value_type", Type: columns.Type{Kind: columns.String}},
 		{ID: 7, Name: "kafka_value", Type: columns.Type{Kind: columns.Binary}},
-		{ID: 8, Name: "kafka_error", Type: columns.Type{Kind: columns.String}},
+		{ID: 8, Name: columns.ErrorName, Type: columns.Type{Kind: columns.String}},
 	}
 }
 

@@ -29,6 +29,8 @@ const (
 	describeInterval = 5 * time.Second
 	// lookupTimeout bounds a request for the topic's leaders or offsets.
 	lookupTimeout = 5 * time.Second
+	// ordersTimeout bounds the reading of a topic's orders from one broker.
+	ordersTimeout = 15 * time.Second
 )
 
 // Update is what has been read since the last one, which may be nothing.
@@ -102,11 +104,11 @@ func Read(ctx context.Context, cluster *client.Client, from table.Position, upda
 	options := logreader.Options{Cluster: ops.KgoTransport(cluster.Kgo()), MetadataTimeout: lookupTimeout, FetchBytes: fetchBytes, PartBytes: updateBytes}
 	r := &reader{cluster: cluster, from: from, log: logreader.New(options), missedDeletes: from.MissedDeletes}
 
-	id, err := base64.RawURLEncoding.DecodeString(from.TopicID)
+	id, err := parseTopicID(from.TopicID)
 	if err != nil {
-		return fmt.Errorf("the topic's id: %w", err)
+		return err
 	}
-	copy(r.topicID[:], id)
+	r.topicID = id
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -137,6 +139,16 @@ func Read(ctx context.Context, cluster *client.Client, from table.Position, upda
 			}
 		}
 	}
+}
+
+func parseTopicID(text string) (id [16]byte, _ error) {
+	decoded, err := base64.RawURLEncoding.DecodeString(text)
+	if err != nil {
+		return id, fmt.Errorf("the topic's id: %w", err)
+	}
+
+	copy(id[:], decoded)
+	return id, nil
 }
 
 // poll returns the pages that bring something new, if some come soon.

@@ -11,6 +11,9 @@ import (
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/table"
 )
 
+// ErrCreatedAgain says that the table's topic was deleted, and that another one has its name.
+var ErrCreatedAgain = errors.New("the topic was created again")
+
 // MissingTopicError says that the connector waits for its topic.
 type MissingTopicError struct{ Topic string }
 
@@ -103,5 +106,5 @@ func otherTopicError(stored table.Position, topic client.Topic) error {
 		return fmt.Errorf("the table holds the topic %s; choose a new location, or set topic_id: %s if %s is a copy with the same offsets",
 			stored.Topic, topic.ID, topic.Name)
 	}
-	return fmt.Errorf("the topic was created again; choose a new location, or set topic_id: %s if its offsets are unchanged, as after a mirror or a restore", topic.ID)
+	return fmt.Errorf("%w; choose a new location, or set topic_id: %s if its offsets are unchanged, as after a mirror or a restore", ErrCreatedAgain, topic.ID)
 }

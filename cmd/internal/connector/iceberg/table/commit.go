@@ -24,6 +24,12 @@ type Draft struct {
 	written []string
 	uploads uploads // of data files
 	outcome outcome
+
+	// erases says that the removed files have erased rows. removedBadRows counts all their bad rows.
+	erases         bool
+	removedBadRows int64
+	// excluded is nil unless the added files are to lack some of the rows that they were given.
+	excluded datafile.Chooser
 }
 
 // Append says what the files of a draft hold.
@@ -47,8 +53,8 @@ func (d *Draft) IsCommitted() bool { return d.outcome == published }
 
 // Add finishes a file whose rows are all of one day, and begins to store it. The commit waits for that.
 func (d *Draft) Add(ctx context.Context, day int32, file *datafile.Writer) error {
-	data, stats, err := file.Finish()
-	if err != nil {
+	data, stats, err := d.finish(ctx, file)
+	if err != nil || stats.Rows == 0 {
 		return err
 	}
 
@@ -89,6 +95,11 @@ func (d *Draft) newName(ctx context.Context, kind fileKind, data []byte) (string
 // Commit appends the draft's rows. After an error it may have done so all the same: the caller opens the
 // table again, and goes by its position.
 func (d *Draft) Commit(ctx context.Context, a Append) error {
+	if d.excluded != nil {
+		// The caller has also counted rows that the files lack.
+		a.BadRows = badRowsOf(d.added, a.Schema)
+	}
+
 	done := summarize(appendRows, d.table.Totals(), d.added, nil)
 	done.BadRows += a.BadRows
 

@@ -21,7 +21,7 @@ func (t *Table) Compact(ctx context.Context) error {
 
 		merges := planMerges(files)
 		if len(merges) == 0 {
-			return t.firstUnreadable()
+			return firstError(t.unreadable)
 		}
 
 		if err := t.replace(ctx, merges); err != nil {
@@ -30,11 +30,12 @@ func (t *Table) Compact(ctx context.Context) error {
 	}
 }
 
-func (t *Table) firstUnreadable() error {
-	if len(t.unreadable) == 0 {
+// firstError returns the error of the first of some files, or nil if there are none.
+func firstError(byPath map[string]error) error {
+	if len(byPath) == 0 {
 		return nil
 	}
-	return t.unreadable[slices.Min(slices.Collect(maps.Keys(t.unreadable)))]
+	return byPath[slices.Min(slices.Collect(maps.Keys(byPath)))]
 }
 
 // findSmallFiles returns the files that can be merged. It reads each manifest only once.
@@ -54,7 +55,8 @@ func (t *Table) findSmallFiles(ctx context.Context) (all []smallFile, err error)
 	}
 
 	t.smallFiles = byManifest
-	return slices.DeleteFunc(all, func(file smallFile) bool { return t.unreadable[file.path] != nil }), nil
+	isLeftOut := func(file smallFile) bool { return t.unreadable[file.path] != nil || t.awaitsErasure(file.path) }
+	return slices.DeleteFunc(all, isLeftOut), nil
 }
 
 func (t *Table) readSmallFiles(ctx context.Context, manifest manifestFile) (files []smallFile, err error) {

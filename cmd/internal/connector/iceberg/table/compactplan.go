@@ -27,7 +27,7 @@ func sizeClass(size int64) (class int, isSmall bool) {
 	return 0, false
 }
 
-// smallFile is a data file of the current snapshot that is in a size class.
+// smallFile is a data file of the current snapshot that is in a size class, or that an erasure removes.
 type smallFile struct {
 	path, manifest string
 	day            int32

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// minKeptVersions is how many version files stay in any case, for readers that have just read the hint.
+	// minKeptVersions is how many version files stay unless rows were erased, for readers that have just read the hint.
 	minKeptVersions = 20
 	// maxVersionsBytes bounds the further ones. Each lists all retained snapshots, so together they grow
 	// with the square of the retention: the longest would take hundreds of gigabytes.
@@ -35,7 +35,7 @@ func (t *Table) DeleteExpired(ctx context.Context) error {
 		return err
 	}
 
-	for _, version := range expiredVersions(listed, len(t.metadata.Snapshots)) {
+	for _, version := range expiredVersions(listed, len(t.metadata.Snapshots), t.Totals().ErasedRows > 0) {
 		if err := t.Store.Delete(ctx, versionName(version)); err != nil {
 			return err
 		}
@@ -45,19 +45,21 @@ func (t *Table) DeleteExpired(ctx context.Context) error {
 
 // expiredVersions returns the version files to delete from a table that retains so many snapshots, oldest
 // first. A file stays as long as the snapshot that it added, since a catalog's client may open it that long.
-func expiredVersions(listed metadataListing, snapshots int) []int64 {
+// Once rows were erased none stays longer, since it may have the checksum of an erased record.
+func expiredVersions(listed metadataListing, snapshots int, hasErased bool) []int64 {
 	versions := slices.Sorted(maps.Keys(listed.versionSizes))
 
 	var totalBytes int64
 	for i, version := range slices.Backward(versions) {
 		totalBytes += listed.versionSizes[version]
 		commitsAgo := listed.newest - version
-		if commitsAgo < minKeptVersions {
-			continue
-		}
 
 		// Each commit adds one version and one snapshot, so the newest versions have the retained ones.
 		hasSnapshot := commitsAgo < int64(snapshots)
+		if commitsAgo < minKeptVersions && (hasSnapshot || !hasErased) {
+			continue
+		}
+
 		if !hasSnapshot || totalBytes > maxVersionsBytes {
 			return versions[:i+1]
 		}

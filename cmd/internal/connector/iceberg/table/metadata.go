@@ -96,6 +96,9 @@ type operation string
 const (
 	appendRows   operation = "append"
 	replaceFiles operation = "replace"
+	// These remove rows. The first adds files with the other rows of the removed files, and the second adds none.
+	overwriteRows operation = "overwrite"
+	deleteRows    operation = "delete"
 )
 
 // summary is a map of strings to other programs.
@@ -135,6 +138,10 @@ type Totals struct {
 	LastGapAt int64 `json:"millrace.last-gap-ms,string,omitempty"`
 	// LastBadRowAt is the same for a bad row.
 	LastBadRowAt int64 `json:"millrace.last-bad-record-ms,string,omitempty"`
+	// ErasedRows is how many rows erasures have removed.
+	ErasedRows int64 `json:"millrace.total-erased-records,string,omitempty"`
+	// ErasedThrough is the mark of the last order whose rows the table lacks.
+	ErasedThrough string `json:"millrace.erased-through,omitempty"`
 }
 
 // current returns nil for a table that has had no commit of rows.

@@ -66,6 +66,13 @@ func (p Position) Clone() Position {
 	return clone
 }
 
+// NoteErased drops the checksum of a partition's last record, if that is the one which an order with a term has chosen.
+func (p Position) NoteErased(partition int32, offset int64, term int32) {
+	if last, exists := p.LastRecords[partition]; exists && last.Offset == offset {
+		p.LastRecords[partition] = LastRecord{Offset: offset, IsErased: true, Term: term}
+	}
+}
+
 // properties returns the part of a position that only the newest version needs.
 func (p Position) properties() map[string]string {
 	properties := map[string]string{topicProperty: p.Topic, topicIDProperty: p.TopicID, lastRecordsProperty: asJSON(p.LastRecords)}

@@ -23,12 +23,23 @@ type manifestPlan struct {
 	rewritten []manifestFile
 }
 
-func planManifests(current []manifestFile, removed []smallFile) (plan manifestPlan) {
-	losesFiles := map[string]bool{}
-	for _, file := range removed {
-		losesFiles[file.manifest] = true
+// outdatedManifests returns the paths of the manifests that the draft cannot list as they are.
+func (d *Draft) outdatedManifests() map[string]bool {
+	paths := map[string]bool{}
+	for _, file := range d.removed {
+		paths[file.manifest] = true
 	}
 
+	if d.erases && len(d.removed) > 0 {
+		// The entry of a file that a merge has deleted may have an erased value as a bound.
+		for _, m := range d.table.manifests {
+			paths[m.Path] = paths[m.Path] || m.DeletedFiles > 0
+		}
+	}
+	return paths
+}
+
+func planManifests(current []manifestFile, losesFiles map[string]bool) (plan manifestPlan) {
 	small := 1 // that of the added files
 	for _, m := range current {
 		if m.Size < smallManifestBytes {
@@ -55,7 +66,7 @@ func planManifests(current []manifestFile, removed []smallFile) (plan manifestPl
 
 // writeManifests stores the manifests and the list of next's current snapshot, and notes the list in it.
 func (d *Draft) writeManifests(ctx context.Context, next *metadata) ([]manifestFile, error) {
-	plan := planManifests(d.table.manifests, d.removed)
+	plan := planManifests(d.table.manifests, d.outdatedManifests())
 	manifests := plan.kept
 
 	for _, old := range plan.rewritten {
@@ -94,7 +105,7 @@ func (d *Draft) writeManifest(ctx context.Context, next *metadata, earlier []man
 	for _, manifest := range earlier {
 		err := d.table.readManifest(ctx, manifest.ref(), func(entry manifestEntry) {
 			if entry.Status != statusDeleted {
-				entries = append(entries, carryOver(entry, current, d.removed))
+				entries = append(entries, d.carryOver(entry, current))
 			}
 		})
 		if err != nil {
@@ -122,12 +133,19 @@ func (d *Draft) writeManifest(ctx context.Context, next *metadata, earlier []man
 }
 
 // carryOver returns the entry of a file that the table has, for a manifest of a later snapshot.
-func carryOver(entry manifestEntry, later *snapshot, removed []smallFile) manifestEntry {
-	entry.Status = statusExisting
+func (d *Draft) carryOver(entry manifestEntry, later *snapshot) manifestEntry {
+	if !slices.ContainsFunc(d.removed, func(file smallFile) bool { return file.path == entry.File.Path }) {
+		entry.Status = statusExisting
+		return entry
+	}
 
-	if slices.ContainsFunc(removed, func(file smallFile) bool { return file.path == entry.File.Path }) {
-		entry.Status = statusDeleted
-		entry.SnapshotID = later.ID
+	entry.Status = statusDeleted
+	entry.SnapshotID = later.ID
+
+	if d.erases {
+		// The bounds may be erased values, and this entry outlives the file.
+		entry.File.LowerBounds = nil
+		entry.File.UpperBounds = nil
 	}
 	return entry
 }

@@ -1,8 +1,9 @@
-// Package table writes an append-only Iceberg table of format version 2 into a store, without a catalog.
+// Package table writes an Iceberg table of format version 2 into a store, without a catalog.
 //
 // A commit creates the next version file, which only one writer can (commit.go). Each version has the
 // offsets up to which it holds the topic (position.go). Upkeep merges small files (compact.go) and deletes
-// what no snapshot uses (expire.go, sweep.go). docs/internals/tables.md has the rules.
+// what no snapshot uses (expire.go, sweep.go). Only an erasure removes rows (erase.go, erased.go).
+// docs/internals/tables.md has the rules.
 package table
 
 import (
@@ -58,6 +59,11 @@ type Table struct {
 	smallFiles map[string][]smallFile
 	// unreadable has the data files that merges leave out, with the reason.
 	unreadable map[string]error
+
+	// erasure is nil unless one has begun and not ended.
+	erasure *erasure
+	// sweptMark names the last order of which this writer knows that no file has a row.
+	sweptMark string
 }
 
 // Exists reports whether a location has a version file. It reads no file.
@@ -74,6 +80,7 @@ func Open(ctx context.Context, o Options) (*Table, error) { return open(ctx, o, 
 // after each commit, so a slow reader gets through while a table is busy.
 func OpenForReading(ctx context.Context, s store.Store) (*Table, error) {
 	// Upkeep has not deleted so recent a version file, so no writer that has slept can have replaced it.
+	// After an erasure it does so sooner, but not within the retention.
 	return open(ctx, Options{Store: s}, minKeptVersions-1)
 }
 

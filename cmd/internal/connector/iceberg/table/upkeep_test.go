@@ -92,7 +92,7 @@ func TestVersionFilesAreBounded(t *testing.T) {
 			listed.versionSizes[i+1] = c.size
 		}
 
-		kept := versions - len(expiredVersions(listed, c.snapshots))
+		kept := versions - len(expiredVersions(listed, c.snapshots, false))
 		if kept != c.kept {
 			t.Errorf("%s: %d stay, want %d", name, kept, c.kept)
 		}
@@ -152,7 +152,7 @@ func TestLargeManifestsAreRewrittenAlone(t *testing.T) {
 		{Path: "without files", DeletedFiles: 1},
 	}
 
-	plan := planManifests(current, []smallFile{{manifest: "large, loses"}, {manifest: "small, loses"}})
+	plan := planManifests(current, map[string]bool{"large, loses": true, "small, loses": true})
 	for want, got := range map[string][]manifestFile{"large": plan.kept, "large, loses": plan.rewritten, "small, loses": plan.merged} {
 		if len(got) != 1 || got[0].Path != want {
 			t.Errorf("got %v, want only %q", got, want)
