@@ -97,7 +97,8 @@ func (f tableFacts) covers(order uint64) bool {
 // judge returns a table's progress, and the same in words.
 func (f tableFacts) judge() (Progress, string) {
 	erased := f.Erased
-	isDone, isClean := f.covers(erased.Done), f.covers(erased.Clean)
+	isDone := f.covers(erased.Done)
+	isClean := f.covers(erased.Clean)
 	isOfOtherTopic := erased.TopicID != "" && erased.TopicID != f.erasedID
 
 	if isOfOtherTopic {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/client/millracetest"
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/datafile/datafiletest"
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/source"
 	"github.com/millrace/millrace/internal/ops"
@@ -251,6 +252,48 @@ func TestAnOrderOfAnotherTopicWithTheSameNameTakesNoRow(t *testing.T) {
 	r.start()
 	r.awaitClean()
 	r.expect(1, 3)
+}
+
+func TestATableDoesTheOrdersOfItsTopicBeforeItGoesOnInACopy(t *testing.T) {
+	r := withSecretInTable(t)
+	r.stop()
+	r.eraseSecret()
+
+	_, err := r.client.Admin().Kadm().DeleteTopic(t.Context(), topic)
+	must(t, err)
+	r.CreateTopic(topic, 1)
+	for n, key := range []string{"a", secret, "b", secret, "c"} {
+		r.produceWithKey(key, int64(n+1))
+	}
+
+	copied, err := source.Describe(t.Context(), r.client, topic)
+	must(t, err)
+	r.connector.topicID = copied.ID
+
+	r.start()
+	r.await("a clean table", func() bool { return r.erased().TopicID == copied.ID && !r.erased().HasOldFiles })
+	r.expectNoSecret()
+	r.expect(1, 3, 5)
+}
+
+func TestOrdersNeedOnlyReadOnTheirTopic(t *testing.T) {
+	r := newRig(t, 1, millracetest.Secure())
+	r.produceWithKey(secret, 1)
+	r.eraseSecret()
+
+	described, err := source.Describe(t.Context(), r.client, topic)
+	must(t, err)
+	readAs := func(user millracetest.User) ([]source.Order, error) {
+		reader := source.OrderReader{Cluster: r.Client(user.Login()), TopicID: described.ID}
+		return reader.Next(t.Context())
+	}
+
+	if orders, err := readAs(r.CreateUser("reader", millracetest.Consumes(topic))); err != nil || len(orders) != 1 {
+		t.Errorf("a reader gets %d orders: %v", len(orders), err)
+	}
+
+	_, err = readAs(r.CreateUser("writer", millracetest.Produces(topic)))
+	expectError(t, err, "need Read on that topic")
 }
 
 func TestOrdersAreReadInPages(t *testing.T) {

@@ -77,9 +77,17 @@ func (d *decoder) decode(ctx context.Context, r *client.Record) (*client.Record,
 	result := decoded.Searchable()
 	d.noteSchemas(r, decoded)
 	if decoded.Fault != "" && d.seemsToHaveSchema(result) {
-		d.noteUndecoded(r, decoded.Fault)
+		d.noteUndecoded(r, reasonOf(decoded))
 	}
 	return result, nil
+}
+
+// reasonOf says why a record was not decoded. It leaves out what a format's decoder has said, which may quote the record.
+func reasonOf(decoded schemacodec.Decoded) string {
+	if decoded.Failed {
+		return "it does not fit its schema; millrace consume says why"
+	}
+	return decoded.Fault
 }
 
 // noteSchemas remembers whether the topic's keys and values have schemas.

@@ -60,7 +60,8 @@ func (o Orders) reach(file dataFile, schema *columns.Schema) bool {
 // rangeOf returns the bounds of a column of ints or longs. Without any, it returns those of all partitions and offsets.
 func (f dataFile) rangeOf(schema *columns.Schema, name string) (least, greatest int64) {
 	column, _ := schema.Column(name)
-	lower, upper := valueOf(f.LowerBounds, column.ID), valueOf(f.UpperBounds, column.ID)
+	lower := valueOf(f.LowerBounds, column.ID)
+	upper := valueOf(f.UpperBounds, column.ID)
 
 	switch {
 	case len(lower) == 4 && len(upper) == 4:
