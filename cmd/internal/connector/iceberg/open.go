@@ -76,7 +76,7 @@ func (c *iceberg) openForWriting(ctx context.Context, env *connector.Env, cluste
 		if err := c.eraseFormerTopic(ctx, env, cluster, found.table); err != nil {
 			return found, err
 		}
-		found.position.LastRecords = found.table.Position().LastRecords
+		found.position = found.table.Position().In(found.position.Topic, found.position.TopicID)
 	}
 	if err != nil {
 		return found, err

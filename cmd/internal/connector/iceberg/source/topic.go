@@ -66,9 +66,7 @@ func Resume(ctx context.Context, cluster *client.Client, topic client.Topic, sto
 		return stored, err
 	}
 
-	resumed := stored.Clone()
-	resumed.Topic = topic.Name
-	resumed.TopicID = topic.ID
+	resumed := stored.In(topic.Name, topic.ID)
 	return resumed, compareLastRecords(ctx, cluster, resumed)
 }
 

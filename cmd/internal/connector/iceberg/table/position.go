@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 
 	"github.com/millrace/millrace/internal/ops/logreader"
 )
@@ -64,6 +65,21 @@ func (p Position) Clone() Position {
 	maps.Copy(clone.Offsets, p.Offsets)
 	maps.Copy(clone.LastRecords, p.LastRecords)
 	return clone
+}
+
+// In returns the same position in a topic, which is its own or a copy with the same offsets.
+func (p Position) In(topic, topicID string) Position {
+	moved := p.Clone()
+	moved.Topic = topic
+	moved.TopicID = topicID
+
+	for partition, last := range moved.LastRecords {
+		if last.IsErased && topicID != p.TopicID {
+			// A copy has terms of its own, so any record at that offset passes for the erased one.
+			moved.NoteErased(partition, last.Offset, math.MaxInt32)
+		}
+	}
+	return moved
 }
 
 // NoteErased drops the checksum of a partition's last record, if that is the one which an order with a term has chosen.
