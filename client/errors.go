@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/rules"
 )
 
@@ -339,7 +340,12 @@ func convert(err error, topic string, partition int32) error {
 	if !errors.As(err, &coded) {
 		return err
 	}
-	return &KafkaError{Code: coded.Code, Name: coded.Message, Message: coded.Description, Topic: topic, Partition: partition}
+
+	message := coded.Description
+	if rejection, ok := errors.AsType[*ops.Rejection](err); ok {
+		message = rejection.Message
+	}
+	return &KafkaError{Code: coded.Code, Name: coded.Message, Message: message, Topic: topic, Partition: partition}
 }
 
 // withMessage is convert with the broker's own words, where it sent some.

@@ -19,7 +19,7 @@
 //	schema        schemaformat parses and validates, schemacodec makes JSON of records, schemacopy copies
 //	archive       the format of backups and of the archive; store is a directory or a bucket; keyfile has its keys
 //	deadletter    sends the dead letters of a redrive, and knows which were sent
-//	search        what a search across topics matches and keeps; scan reads for the command line
+//	search        what a search across topics matches and keeps
 //	aggregate     counts and sums of records by group and window
 //	calendar      when a scheduled record is due: cron, intervals and time zones
 //	recordfilter  filter expressions
@@ -29,7 +29,7 @@
 //
 // These are clients of a cluster:
 //
-//	tools      mirror, backup and erasure; transfer is what they share, and copier moves their records
+//	tools      mirror and backup; transfer is what they share, and copier moves their records
 //	benchdata  the values that benchmarks send
 //
 // These run and check brokers:

@@ -2,13 +2,12 @@ package search
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/ops/keyed"
 	"github.com/millrace/millrace/internal/protocol"
 )
 
@@ -56,28 +55,9 @@ func (c *claims) noteArrival(r *kgo.Record) {
 	c.arrived[at] = max(c.arrived[at], r.ProducerEpoch)
 }
 
-// Claimed returns the records that a claim holds, and the partition of the topic that they are for. Each has the
-// claim's place.
-func Claimed(claim *kgo.Record) (records []*kgo.Record, partition int32, err error) {
-	partition, _, batch, ok := protocol.SplitClaim(claim.Key, claim.Value)
-	if !ok {
-		return nil, 0, fmt.Errorf("the claim at %s is malformed", Place(claim))
-	}
-
-	records, _, err = ops.Page{Raw: &kmsg.FetchResponseTopicPartition{RecordBatches: batch}}.Records()
-	if err != nil {
-		return nil, 0, fmt.Errorf("read the claim at %s: %w", Place(claim), err)
-	}
-
-	for _, r := range records {
-		r.Topic, r.Partition, r.Offset = claim.Topic, claim.Partition, claim.Offset
-	}
-	return records, partition, nil
-}
-
 // undelivered returns the records of a claim that were not read in their topic.
 func (c *claims) undelivered(claim *kgo.Record) ([]*kgo.Record, error) {
-	records, partition, err := Claimed(claim)
+	records, partition, err := keyed.Claimed(claim)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,6 @@
 // Package search holds the rules of a search across topics (docs/search.md): which topics and records
 // it selects, which matches it keeps, and when it is incomplete. It reads no records itself. The
-// command line feeds it through internal/search/scan, and the console through the gateway. Both keep
+// command line feeds it through internal/ops/scan, and the console through the gateway. Both keep
 // the newest matches in a [Newest], or all in an [All], which have one order.
 package search
 

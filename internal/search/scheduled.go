@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/ops/keyed"
 	"github.com/millrace/millrace/internal/protocol"
 )
 
@@ -87,7 +88,7 @@ func (s *Search) noteScheduled(ctx context.Context, r *kgo.Record) error {
 	}
 	s.Records++
 
-	r = WithDeliveredKey(r)
+	r = keyed.WithDeliveredKey(r)
 	matches, err := s.meetsConditions(ctx, r)
 	if matches && !s.pending.add(id, r) {
 		s.MarkUnfinished(r.Topic, ErrTooManyPending)
@@ -125,23 +126,6 @@ func Memory(r *kgo.Record) int {
 	return bytes
 }
 
-// WithDeliveredKey returns a record of a schedule with the key that it was given, if any, and with its id
-// in a header. Its topic gets it in that form.
-func WithDeliveredKey(r *kgo.Record) *kgo.Record {
-	delivered := *r
-	delivered.Headers = nil
-	for _, h := range r.Headers {
-		if h.Key != protocol.HeaderDeliverKey {
-			delivered.Headers = append(delivered.Headers, h)
-		} else if h.Value != nil {
-			delivered.Key = h.Value
-		}
-	}
-
-	delivered.Headers = append(delivered.Headers, kgo.RecordHeader{Key: protocol.HeaderScheduleID, Value: r.Key})
-	return &delivered
-}
-
 // matchScheduledKey is matchKey for the headers of a record in a schedule. Such a record has both an id
 // and a key, and one of the two is in a header.
 func (s *Search) matchScheduledKey(ctx context.Context, r *kgo.Record) bool {
@@ -154,7 +138,7 @@ func (s *Search) matchScheduledKey(ctx context.Context, r *kgo.Record) bool {
 		case protocol.HeaderScheduleID:
 			return s.keyFinder.IsStored(h.Value)
 		case protocol.HeaderDeliverKey:
-			return s.matchKey(ctx, WithDeliveredKey(r))
+			return s.matchKey(ctx, keyed.WithDeliveredKey(r))
 		}
 		return false
 	})

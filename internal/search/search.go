@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/recordfilter"
+	"github.com/millrace/millrace/internal/rules/typedkey"
 	"github.com/millrace/millrace/internal/schema/schemacodec"
 )
 
@@ -26,7 +27,7 @@ type Search struct {
 	Evaluate func(*kgo.Record) (bool, error)
 
 	decoder    *schemacodec.Decoder
-	keyFinder  *KeyFinder
+	keyFinder  *typedkey.Finder
 	textFinder *TextFinder
 	pending    pendingMatches
 	claims     claims
@@ -34,7 +35,7 @@ type Search struct {
 
 // New returns a Search that decodes records with a codec. With nil it searches the stored bytes.
 func New(q *Query, codec *schemacodec.Codec) *Search {
-	s := &Search{Query: q, keyFinder: NewKeyFinder(q.key), textFinder: NewTextFinder(q.text)}
+	s := &Search{Query: q, keyFinder: typedkey.NewFinder(q.key), textFinder: NewTextFinder(q.text)}
 	if q.Filter != nil {
 		s.Evaluate = q.Filter.Match
 	}
@@ -89,13 +90,7 @@ func (s *Search) meetsConditions(ctx context.Context, r *kgo.Record) (bool, erro
 
 // matchKey compares the stored key, and then the decoded one.
 func (s *Search) matchKey(ctx context.Context, r *kgo.Record) bool {
-	if s.keyFinder.IsStored(r.Key) {
-		return true
-	}
-
-	decoded, err := s.decode(ctx, r, keyOnly)
-	s.reportUndecoded(decoded, err)
-	return s.keyFinder.IsDecoded(decoded)
+	return s.keyFinder.IsStored(r.Key) || s.keyFinder.IsDecoded(s.DecodeKey(ctx, r))
 }
 
 func (s *Search) passesFilter(ctx context.Context, r *kgo.Record) (bool, error) {

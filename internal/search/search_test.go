@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/internal/recordfilter"
+	"github.com/millrace/millrace/internal/rules/typedkey"
 	"github.com/millrace/millrace/internal/schema/schemacodec"
 )
 
@@ -112,7 +113,7 @@ func TestKeyOfCanBeTypedAndFindsItsRecord(t *testing.T) {
 		"\xff":                             "0xff",
 	} {
 		got := KeyOf(schemacodec.Decoded{Record: record(stored, "")})
-		if got != want || !NewKeyFinder([]byte(got)).IsStored([]byte(stored)) {
+		if got != want || !typedkey.NewFinder([]byte(got)).IsStored([]byte(stored)) {
 			t.Errorf("%q is typed as %q, want %q and that it finds the key", stored, got, want)
 		}
 	}

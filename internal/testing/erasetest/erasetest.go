@@ -6,7 +6,6 @@ package erasetest
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -16,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/timeutil"
 )
@@ -50,7 +50,13 @@ func Order(ctx context.Context, client *kgo.Client, topic string, keys ...string
 		order.Keys = append(order.Keys, hash[:]...)
 	}
 
-	response, err := call(ctx, client.SeedBrokers()[0], tags.ErasureRequest{Order: order})
+	// The broker that has just responded is one that is up.
+	_, broker, err := ops.KgoTransport(client).Request(ctx, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})
+	if err != nil {
+		return 0, err
+	}
+
+	response, err := call(ctx, client, broker, tags.ErasureRequest{Order: order})
 	return response.Erasure, err
 }
 
@@ -74,7 +80,7 @@ func rollAll(ctx context.Context, client *kgo.Client, topic string) (tags.Erasur
 	part := tags.ErasureTopic{ID: described.TopicID, Partitions: make([]tags.ErasurePartition, len(described.Partitions))}
 	for _, p := range described.Partitions {
 		roll := tags.ErasureRoll{Topic: part.ID, Partition: p.Partition, Marker: true}
-		response, err := call(ctx, client.Broker(int(p.Leader)), tags.ErasureRequest{Roll: []tags.ErasureRoll{roll}})
+		response, err := call(ctx, client, p.Leader, tags.ErasureRequest{Roll: []tags.ErasureRoll{roll}})
 		if err != nil {
 			return part, err
 		}
@@ -106,7 +112,7 @@ func Await(ctx context.Context, client *kgo.Client, number uint64, brokers ...in
 
 // CheckClean returns nil if a broker says that its replicas have none of an erasure's records.
 func CheckClean(ctx context.Context, client *kgo.Client, number uint64, broker int32) error {
-	response, err := call(ctx, client.Broker(int(broker)), tags.ErasureRequest{Status: number})
+	response, err := call(ctx, client, broker, tags.ErasureRequest{Status: number})
 	if err != nil {
 		return fmt.Errorf("ask broker %d: %w", broker, err)
 	}
@@ -124,33 +130,18 @@ func CheckClean(ctx context.Context, client *kgo.Client, number uint64, broker i
 
 // Leftovers returns the paths that a broker names as out of an erasure's reach.
 func Leftovers(ctx context.Context, client *kgo.Client, number uint64, broker int32) ([]string, error) {
-	response, err := call(ctx, client.Broker(int(broker)), tags.ErasureRequest{Status: number})
+	response, err := call(ctx, client, broker, tags.ErasureRequest{Status: number})
 	if err != nil {
 		return nil, err
 	}
 	return response.Status.Leftovers, nil
 }
 
-// call sends one call in the tagged field.
-func call(ctx context.Context, to *kgo.Broker, content tags.ErasureRequest) (response tags.ErasureResponse, _ error) {
-	text, err := json.Marshal(content)
-	if err != nil {
-		return response, err
+// call sends a call to one broker, and returns its failure as an error.
+func call(ctx context.Context, client *kgo.Client, broker int32, content tags.ErasureRequest) (tags.ErasureResponse, error) {
+	response, err := ops.CallErasure(ctx, ops.KgoTransport(client), broker, content)
+	if err == nil && response.Code != 0 {
+		err = fmt.Errorf("error %d: %s", response.Code, response.Message)
 	}
-
-	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	request.UnknownTags.Set(tags.Erasure, text)
-
-	carrier, err := request.RequestWith(ctx, to)
-	if err != nil {
-		return response, err
-	}
-	if err := json.Unmarshal(tags.Get(&carrier.UnknownTags, tags.Erasure), &response); err != nil {
-		return response, err
-	}
-
-	if response.Code != 0 {
-		return response, fmt.Errorf("error %d: %s", response.Code, response.Message)
-	}
-	return response, nil
+	return response, err
 }

@@ -31,7 +31,7 @@ var layers = [][]string{
 	{"internal/recordtext", "internal/recordfilter", "internal/calendar"},
 	{"internal/aggregate"},
 	{"internal/search"},
-	{"internal/search/scan", "internal/deadletter"},
+	{"internal/deadletter"},
 	under("server/internal", "auth/certs", "auth/sasl", "queue/sharestate", "logging", "wire", "admission", "metrics", "coordinator", "assignor", "namepattern", "apierror", "peerdial", "clients"),
 	under("server/internal", "txnrpc", "auth/oauth", "auth/users", "consumergroup", "queue/sharegroup", "redact", "auth/acl"),
 	slices.Concat(under("server", "admin", "security"), under("server/internal", "groups", "network", "transactions", "auth/quota", "queue/sharerpc")),
@@ -65,7 +65,7 @@ var schemaPackages = under("internal/schema", "schemaformat", "schemacodec", "sc
 var tools = [][]string{
 	{copier},
 	{"internal/tools/transfer"},
-	under("internal/tools", "mirror", "backup", "erasure"),
+	under("internal/tools", "mirror", "backup"),
 }
 
 const (

@@ -21,10 +21,10 @@ import (
 	"github.com/millrace/millrace/internal/aggregate"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/logreader"
+	"github.com/millrace/millrace/internal/ops/scan"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/recordfilter"
 	"github.com/millrace/millrace/internal/search"
-	"github.com/millrace/millrace/internal/search/scan"
 )
 
 // run reads the topics once, and prints the rows if they are complete.
@@ -142,7 +142,7 @@ func (c *counting) catchUp(ctx, limited context.Context) error {
 		return err
 	}
 
-	var report search.Report
+	var report scan.Coverage
 	var failure error
 	reading := scan.Scan{Cluster: c.cluster, Since: c.Since, Timeout: c.app.Timeout, Report: &report, AwaitTransactions: true, Positions: c.positions}
 	reading.Visit = func(r *client.Record) error {
@@ -180,7 +180,7 @@ func (c *counting) selectTopics(all []logreader.Topic) ([]logreader.Topic, error
 
 	for name, id := range c.topicIDs {
 		if t, exists := byName[name]; !exists || t.ID != id {
-			return nil, incomplete([]search.Unfinished{{Topics: []string{name}, Reason: fmt.Errorf("it was %w", search.ErrDeleted)}})
+			return nil, incomplete([]scan.Unfinished{{Topics: []string{name}, Reason: fmt.Errorf("it was %w", scan.ErrDeleted)}})
 		}
 	}
 
@@ -229,12 +229,12 @@ var limitGarbage = sync.OnceFunc(func() {
 })
 
 // hasLostRecords reports whether a topic is unfinished because records of it no longer exist.
-func hasLostRecords(u search.Unfinished) bool {
-	return errors.Is(u.Reason, search.ErrDeleted) || errors.Is(u.Reason, logreader.ErrTruncated)
+func hasLostRecords(u scan.Unfinished) bool {
+	return errors.Is(u.Reason, scan.ErrDeleted) || errors.Is(u.Reason, logreader.ErrTruncated)
 }
 
 // incomplete returns the error for topics that have not been read to their ends.
-func incomplete(unfinished []search.Unfinished) error {
+func incomplete(unfinished []scan.Unfinished) error {
 	var reasons []string
 	for _, u := range unfinished {
 		reasons = append(reasons, fmt.Sprintf("%s (%s)", strings.Join(u.Topics, ", "), app.OneLine(u.Reason)))
@@ -245,7 +245,7 @@ func incomplete(unfinished []search.Unfinished) error {
 }
 
 // incompleteHint says what to do about an unfinished topic.
-func incompleteHint(u search.Unfinished) string {
+func incompleteHint(u scan.Unfinished) string {
 	switch {
 	case hasLostRecords(u):
 		return "count again for what is there now; if retention keeps deleting, give --since"

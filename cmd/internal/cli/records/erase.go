@@ -10,11 +10,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/progress"
 	"github.com/millrace/millrace/cmd/internal/textfile"
+	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/ops/erasure"
 	"github.com/millrace/millrace/internal/search"
-	"github.com/millrace/millrace/internal/tools/erasure"
 )
 
 const eraseHelp = `Remove chosen records from every replica, for good. No offset changes, and later records stay.
@@ -70,11 +72,11 @@ func NewEraseCmd(a *app.App) *cobra.Command {
 
 	c.RunE = func(cmd *cobra.Command, globs []string) error {
 		o.globs = globs
-		request, err := o.request(cmd)
+		request, query, err := o.request(cmd)
 		if err != nil {
 			return err
 		}
-		return o.run(cmd.Context(), request)
+		return o.run(cmd.Context(), request, query)
 	}
 	return c
 }
@@ -102,29 +104,29 @@ func (o *eraseOptions) addFlags(c *cobra.Command) {
 	app.CommandLineOnly(c, "key", "keys-from", "filter", "text", "record", "whole-keys", "raw")
 }
 
-// request reads the command line.
-func (o *eraseOptions) request(cmd *cobra.Command) (request erasure.Request, err error) {
+// request reads the command line. The request lacks its Search, which is made of the query once there is a connection.
+func (o *eraseOptions) request(cmd *cobra.Command) (request erasure.Request, query *search.Query, err error) {
 	if err := o.checkGiven(cmd); err != nil {
-		return request, err
+		return request, nil, err
 	}
 
-	request.WholeKeys = o.wholeKeys
-	request.Query, err = parseRequest(o.app, search.Request{Globs: o.globs, Filter: o.filter, Text: o.text, Since: "all"})
+	query, err = parseRequest(o.app, search.Request{Globs: o.globs, Filter: o.filter, Text: o.text, Since: "all"})
 	if err != nil {
-		return request, err
+		return request, nil, err
 	}
-	noteZonelessTimes(o.app, request.Query.Filter)
+	noteZonelessTimes(o.app, query.Filter)
 
+	request = erasure.Request{Globs: query.Globs, WholeKeys: o.wholeKeys}
 	for _, text := range o.records {
 		place, ok := erasure.ParsePlace(text)
 		if !ok {
-			return request, app.Usagef("--record %.80q is not TOPIC/PARTITION/OFFSET", text).WithHint("write it as search does, such as orders/0/41")
+			return request, nil, app.Usagef("--record %.80q is not TOPIC/PARTITION/OFFSET", text).WithHint("write it as search does, such as orders/0/41")
 		}
 		request.Records = append(request.Records, place)
 	}
 
 	request.Keys, err = o.allKeys()
-	return request, err
+	return request, query, err
 }
 
 // checkGiven rejects a command line that does not choose records in exactly one way.
@@ -208,39 +210,44 @@ func (o *eraseOptions) readKeysFile() (string, error) {
 	return textfile.Read(file, maxKeysFileBytes)
 }
 
-// openEraser connects. The caller closes the eraser's client.
-func openEraser(ctx context.Context, a *app.App) (*erasure.Eraser, error) {
+// openEraser connects. The caller closes the client.
+func openEraser(ctx context.Context, a *app.App) (*erasure.Eraser, *client.Client, error) {
 	limited, done := a.Limit(ctx)
 	defer done()
 
 	c, err := a.Open(limited)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return &erasure.Eraser{Client: c, Timeout: a.Timeout}, nil
+	return &erasure.Eraser{Cluster: ops.KgoTransport(c.Kgo()), Timeout: a.Timeout}, c, nil
 }
 
 // run plans the erasure, asks, and carries it out.
-func (o *eraseOptions) run(ctx context.Context, request erasure.Request) error {
+func (o *eraseOptions) run(ctx context.Context, request erasure.Request, query *search.Query) error {
 	otherRegistry, err := o.app.OtherRegistry(o.registry)
 	if err != nil {
 		return err
 	}
 
-	eraser, err := openEraser(ctx, o.app)
+	eraser, c, err := openEraser(ctx, o.app)
 	if err != nil {
 		return err
 	}
-	defer eraser.Client.Close()
+	defer c.Close()
 
-	eraser.Codec = searchCodec(o.app, eraser.Client, o.raw, otherRegistry)
+	searching := search.New(query, searchCodec(o.app, c, o.raw, otherRegistry))
+	request.Search = searching
 	if o.app.ErrTerminal {
 		eraser.Progress = progress.New(o.app, "searching", "left").Left
 	}
 
 	plan, err := eraser.Plan(ctx, request)
 	if err != nil {
-		return explainErasure(ctx, o.app, err, nothingHasBegun, "")
+		return explainErasure(ctx, o.app, err, erasure.Done{}.String(), "")
+	}
+
+	for _, note := range searching.Notes() {
+		o.app.Notef("%s", note)
 	}
 
 	out := o.newOutput(plan)
@@ -251,7 +258,7 @@ func (o *eraseOptions) run(ctx context.Context, request erasure.Request) error {
 	if o.dryRun || plan.IsEmpty() {
 		return o.app.Print(out, func(w io.Writer) { out.writeUnchanged(w, plan.IsEmpty()) })
 	}
-	if err := o.app.Confirm(o.yes, out.question()); err != nil {
+	if err := o.app.Confirm(o.yes, "Erase "+out.scope+"? This cannot be undone."); err != nil {
 		return err
 	}
 	return o.carryOut(ctx, eraser, plan)
@@ -259,7 +266,7 @@ func (o *eraseOptions) run(ctx context.Context, request erasure.Request) error {
 
 func (o *eraseOptions) carryOut(ctx context.Context, eraser *erasure.Eraser, plan *erasure.Plan) error {
 	if err := plan.Begin(ctx); err != nil {
-		return explainErasure(ctx, o.app, err, describeDone(plan.Done), o.howToFinish(plan.Done))
+		return explainErasure(ctx, o.app, err, plan.Done.String(), o.howToFinish(plan.Done))
 	}
 
 	number := plan.Done.Erasure
@@ -270,7 +277,7 @@ func (o *eraseOptions) carryOut(ctx context.Context, eraser *erasure.Eraser, pla
 
 	planned := o.newOutput(plan)
 	if err := plan.FollowLetters(ctx, waitNotes(o.app, "waiting for the leaders, to look for late dead letters")); err != nil {
-		done := describeDone(plan.Done) + "; dead letters that were written since the search are not covered"
+		done := plan.Done.String() + "; dead letters that were written since the search are not covered"
 		return explainErasure(ctx, o.app, err, done, o.howToFinish(plan.Done))
 	}
 

@@ -13,8 +13,8 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/ops/erasure"
 	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/internal/tools/erasure"
 )
 
 // eraseOutput is the JSON of erase.
@@ -28,17 +28,16 @@ type eraseOutput struct {
 	KeysNotFound []string `json:"keys_not_found"`
 	// Status is set with --wait.
 	Status *eraseStatusOutput `json:"status,omitempty"`
+
+	scope string
 }
 
 func (o *eraseOptions) newOutput(plan *erasure.Plan) eraseOutput {
-	out := eraseOutput{DryRun: o.dryRun, Topics: plan.Parts(), KeysNotFound: []string{}}
+	out := eraseOutput{DryRun: o.dryRun, Records: plan.Records(), Topics: plan.Parts(), KeysNotFound: []string{}, scope: plan.Scope()}
 	if plan.Done.Erasure != 0 {
 		out.Erasure = new(plan.Done.Erasure)
 	}
 
-	for _, part := range out.Topics {
-		out.Records += part.Records
-	}
 	for _, i := range plan.KeysNotFound() {
 		out.KeysNotFound = append(out.KeysNotFound, o.keyNames[i])
 	}
@@ -47,15 +46,12 @@ func (o *eraseOptions) newOutput(plan *erasure.Plan) eraseOutput {
 
 // showPlan prints what a user must see before the question.
 func (o *eraseOptions) showPlan(plan *erasure.Plan, out eraseOutput) error {
-	for _, note := range plan.Notes() {
-		o.app.Notef("%s", note)
-	}
 	if missing := out.KeysNotFound; len(missing) > 0 {
 		o.app.Notef("no record was found for %s (%s); older copies with such a key are erased all the same",
-			app.Count(len(missing), "key"), firstFew(missing))
+			app.Count(len(missing), "key"), erasure.FirstFew(missing))
 	}
 	if unreadable := plan.Unreadable(); len(unreadable) > 0 {
-		o.app.Notef("not searched for dead letters, since you may not read them: %s", firstFew(unreadable))
+		o.app.Notef("not searched for dead letters, since you may not read them: %s", erasure.FirstFew(unreadable))
 	}
 
 	switch {
@@ -70,53 +66,13 @@ func (o *eraseOptions) showPlan(plan *erasure.Plan, out eraseOutput) error {
 	return nil
 }
 
-func firstFew(names []string) string {
-	const most = 10
-	if len(names) <= most {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-}
-
 func (out eraseOutput) writeTable(w io.Writer) {
 	table := app.NewTable("TOPIC", ">RECORDS", "NOTE")
 	for _, part := range out.Topics {
-		table.Add(part.Topic, part.Records, noteOn(part))
+		table.Add(part.Topic, part.Records, part.Note())
 	}
 	table.Write(w)
 }
-
-// noteOn says what happens to a topic beside the loss of its records, and why it is in the plan.
-func noteOn(part erasure.Part) string {
-	var notes []string
-	if part.Tombstones > 0 {
-		notes = append(notes, fmt.Sprintf("%s: gets %s", part.Kind, app.Count(part.Tombstones, "tombstone")))
-	}
-	if part.Kind == "schedule" {
-		notes = append(notes, fmt.Sprintf("schedule: %s canceled", app.Count(part.Cancels, "pending record")))
-	}
-	if len(part.LettersOf) > 0 {
-		what := "dead letters"
-		if _, stage := rules.CutRetrySuffix(part.Topic); stage > 0 {
-			what = "retries"
-		}
-		notes = append(notes, what+" of "+firstFew(part.LettersOf))
-	}
-	if part.Projection != "" {
-		notes = append(notes, fmt.Sprintf("the projection %s must then build it anew", part.Projection))
-	}
-	return strings.Join(notes, "; ")
-}
-
-// scope says what the plan erases.
-func (out eraseOutput) scope() string {
-	if out.Records == 0 {
-		return "older copies of " + app.Count(len(out.KeysNotFound), "key")
-	}
-	return app.Count(out.Records, "record") + " from " + app.Count(len(out.Topics), "topic")
-}
-
-func (out eraseOutput) question() string { return "Erase " + out.scope() + "? This cannot be undone." }
 
 // writeUnchanged ends the output of a dry run, or of a plan without an order.
 func (out eraseOutput) writeUnchanged(w io.Writer, isEmpty bool) {
@@ -124,7 +80,7 @@ func (out eraseOutput) writeUnchanged(w io.Writer, isEmpty bool) {
 		fmt.Fprintln(w, "no record matches; nothing was changed")
 		return
 	}
-	app.WriteOutcome(w, true, "erase", "erased", out.scope())
+	app.WriteOutcome(w, true, "erase", "erased", out.scope)
 }
 
 // writeOutcome ends the output of an erasure that has begun. late counts the letters that were found after the plan.
@@ -150,34 +106,6 @@ func waitNotes(a *app.App, what string) func(reason string) {
 			toldAt = time.Now()
 		}
 	}
-}
-
-const nothingHasBegun = "nothing has begun"
-
-// describeDone says exactly what a command has changed before it failed.
-func describeDone(done erasure.Done) string {
-	var facts []string
-	if done.Canceled > 0 {
-		facts = append(facts, "it has canceled "+app.Count(done.Canceled, "scheduled record"))
-	}
-	if done.Tombstones > 0 {
-		facts = append(facts, "it has written "+app.Count(done.Tombstones, "tombstone"))
-	}
-	if done.Uncertain != "" {
-		facts = append(facts, done.Uncertain+" got no answer, and may have been stored")
-	}
-
-	switch {
-	case done.Erasure != 0 && len(done.Unordered) > 0:
-		facts = append(facts, fmt.Sprintf("erasure %d has begun, but lacks records of %s", done.Erasure, strings.Join(done.Unordered, ", ")))
-	case done.Erasure != 0:
-		facts = append(facts, fmt.Sprintf("erasure %d has begun", done.Erasure))
-	case len(facts) == 0:
-		return nothingHasBegun
-	default:
-		facts = append(facts, "no erasure is known to have begun")
-	}
-	return strings.Join(facts, "; ")
 }
 
 // howToFinish says what finishes an erasure that has failed before all its orders were given.
@@ -217,6 +145,9 @@ const codeRefused = "ERASURE_REFUSED"
 // classifyErasure returns the exit code of an error, its name for scripts, and a hint.
 func classifyErasure(ctx context.Context, a *app.App, err error) (code int, name, hint string) {
 	if refused, ok := errors.AsType[*erasure.RefusedError](err); ok {
+		if refused.NeedsWholeKeys {
+			return app.ExitError, codeRefused, "add --whole-keys, which erases all records with those keys there"
+		}
 		return app.ExitError, codeRefused, refused.Hint
 	}
 	if errors.As(err, new(*rules.UnmatchedGlobError)) {

@@ -3,9 +3,7 @@ package records
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,19 +11,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
-	"github.com/millrace/millrace/internal/tools/erasure"
+	"github.com/millrace/millrace/internal/ops/erasure"
 )
 
 const seeErasures = "see: millrace erase list"
 
 // eraseStatusOutput is the JSON of erase status.
-type eraseStatusOutput struct {
-	erasure.Listed
-	// Clean says nothing of the places that are not reached.
-	Clean bool `json:"clean"`
-	erasure.Status
-	NotReached []string `json:"not_reached"`
-}
+type eraseStatusOutput struct{ erasure.Report }
 
 func newEraseStatusCmd(a *app.App) *cobra.Command {
 	var wait bool
@@ -53,11 +45,11 @@ is away is not clean, nor is one with quarantined or torn files, until an operat
 }
 
 func showEraseStatus(ctx context.Context, a *app.App, number uint64, wait bool) error {
-	eraser, err := openEraser(ctx, a)
+	eraser, c, err := openEraser(ctx, a)
 	if err != nil {
 		return err
 	}
-	defer eraser.Client.Close()
+	defer c.Close()
 
 	out, err := lookUpStatus(ctx, a, eraser, number, wait)
 	if errors.Is(err, erasure.ErrUnknownErasure) {
@@ -83,19 +75,8 @@ func lookUpStatus(ctx context.Context, a *app.App, eraser *erasure.Eraser, numbe
 		return out, err
 	}
 
-	all, err := eraser.List(ctx)
-	if err != nil {
-		return out, err
-	}
-	at := slices.IndexFunc(all, func(l erasure.Listed) bool { return l.Erasure == number })
-	if at < 0 {
-		return out, fmt.Errorf("%w %d", erasure.ErrUnknownErasure, number)
-	}
-
-	out.Listed = all[at]
-	out.Clean = out.Status.IsClean()
-	out.NotReached = eraser.Unreached(ctx, out.Listed)
-	return out, nil
+	out.Report, err = eraser.Report(ctx, number, out.Status)
+	return out, err
 }
 
 // exit returns the exit code of a status as an error.
@@ -107,40 +88,15 @@ func (out eraseStatusOutput) exit() error {
 }
 
 func (out eraseStatusOutput) write(w io.Writer) {
-	const mostPending = 10
-	pending := out.Pending()
-
 	table := app.NewTable("PLACE", "STATE")
 	table.Add("topics", strings.Join(out.Topics, ", "))
-	table.Add("replicas", out.summary())
-
-	for _, replica := range pending[:min(len(pending), mostPending)] {
-		table.Add("replica", replica)
-	}
-	for _, leftover := range out.Leftovers {
-		table.Add("leftover", fmt.Sprintf("remove %s on broker %d, which may have the records", leftover.Path, leftover.Broker))
-	}
-	for _, holder := range out.Holders {
+	for _, holder := range out.Places() {
 		table.Add(holder.Name, holder.State)
 	}
 	for _, place := range out.NotReached {
 		table.Add("not reached", place)
 	}
 	table.Write(w)
-}
-
-// summary says how many replicas are clean. Nobody knows how many a broker has on its disk that gives no status.
-func (out eraseStatusOutput) summary() string {
-	clean := len(out.Replicas) - len(out.Pending())
-	if len(out.Unknown) == 0 {
-		return fmt.Sprintf("%d of %d %s clean", clean, len(out.Replicas), app.Plural(clean, "is", "are"))
-	}
-
-	var facts []string
-	for _, unknown := range out.Unknown {
-		facts = append(facts, unknown.String())
-	}
-	return fmt.Sprintf("not all are clean: %s; the other brokers have done %d of %d", strings.Join(facts, "; "), clean, len(out.Replicas))
 }
 
 func newEraseListCmd(a *app.App) *cobra.Command {
@@ -158,11 +114,11 @@ keys. KEY-FORMS counts those, and a key may have several. OFFSETS counts single 
 }
 
 func listErasures(ctx context.Context, a *app.App) error {
-	eraser, err := openEraser(ctx, a)
+	eraser, c, err := openEraser(ctx, a)
 	if err != nil {
 		return err
 	}
-	defer eraser.Client.Close()
+	defer c.Close()
 
 	all, err := eraser.List(ctx)
 	if err != nil {

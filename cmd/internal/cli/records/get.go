@@ -17,8 +17,8 @@ import (
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/internal/rules/typedkey"
 	"github.com/millrace/millrace/internal/schema/schemacodec"
-	"github.com/millrace/millrace/internal/search"
 )
 
 const getHelp = `Print the last record of a key in a keyed topic. Its offset is the key's version, which
@@ -165,7 +165,7 @@ func (o *getOptions) absent(ctx context.Context, c *client.Client) error {
 	hint := rules.WhyAbsent + "; its version is -1 (a key with a schema needs its --key-schema)"
 	if o.schemas.Key != "" {
 		hint = o.hintForEncodedKey(ctx, c)
-	} else if search.IsJSONKey([]byte(o.key)) {
+	} else if typedkey.IsJSON([]byte(o.key)) {
 		// Each spelling has a version of its own, so get must not return the record of another.
 		hint += "; JSON with other spaces or another order is another key, which this finds: millrace search " +
 			app.ShellWords([]string{o.topic, "--key", o.key, "--since", "all"})

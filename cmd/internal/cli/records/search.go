@@ -16,12 +16,12 @@ import (
 	"github.com/millrace/millrace/cmd/internal/cli/app/progress"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/logreader"
+	"github.com/millrace/millrace/internal/ops/scan"
 	"github.com/millrace/millrace/internal/ops/schemaclient"
 	"github.com/millrace/millrace/internal/recordfilter"
 	"github.com/millrace/millrace/internal/rules"
 	"github.com/millrace/millrace/internal/schema/schemacodec"
 	"github.com/millrace/millrace/internal/search"
-	"github.com/millrace/millrace/internal/search/scan"
 )
 
 const searchHelp = `Find records in many topics, and print them oldest first. A GLOB such as 'shop.*' selects
@@ -326,7 +326,7 @@ func (o *searchOptions) read(ctx context.Context, c *client.Client, s *search.Se
 		return err
 	}
 
-	reading := scan.Scan{Cluster: ops.KgoTransport(c.Kgo()), Timeout: o.app.Timeout, Report: &s.Report, Visit: visit}
+	reading := scan.Scan{Cluster: ops.KgoTransport(c.Kgo()), Timeout: o.app.Timeout, Report: &s.Coverage, Visit: visit}
 	if o.app.ErrTerminal {
 		reading.Progress = progress.New(o.app, "searching", "left").Left
 	}

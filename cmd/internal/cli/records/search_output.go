@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/ops/scan"
 	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/recordfilter"
 	"github.com/millrace/millrace/internal/rules"
@@ -128,7 +129,7 @@ func howToSeeDropped(matches *search.Newest[*client.Record], printed int) string
 }
 
 // reportUnfinished prints the error of an incomplete search, and returns its exit code as an error.
-func (o *searchOptions) reportUnfinished(ctx context.Context, unfinished []search.Unfinished) error {
+func (o *searchOptions) reportUnfinished(ctx context.Context, unfinished []scan.Unfinished) error {
 	if len(unfinished) == 0 {
 		return nil
 	}
@@ -172,7 +173,7 @@ func unfinishedHint(ctx context.Context, reason error) string {
 		return "narrow the search with another condition"
 	case errors.Is(reason, search.ErrNoRoom):
 		return "search a shorter time, or set TMPDIR to a disk with more room"
-	case errors.Is(reason, search.ErrDeleted):
+	case errors.Is(reason, scan.ErrDeleted):
 		return "what was deleted is gone; another search covers what is there now"
 	case errors.Is(reason, schemas.ErrNoRegistry):
 		return "name the registry with --registry URL, or search the stored bytes with --raw"

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/internal/recordfilter"
+	"github.com/millrace/millrace/internal/rules/typedkey"
 	"github.com/millrace/millrace/internal/schema/schemacodec"
 	"github.com/millrace/millrace/internal/search"
 )
@@ -27,7 +28,7 @@ type Search struct {
 
 	// Each condition is nil if it was not given.
 	key        []byte
-	keyFinder  *search.KeyFinder
+	keyFinder  *typedkey.Finder
 	textFinder *search.TextFinder
 	filter     *recordfilter.Filter
 
@@ -52,7 +53,7 @@ func (g *Gateway) NewSearch(ctx context.Context, text, expression string) (s *Se
 }
 
 // NewKeySearch returns a Search for a whole key, which is not empty.
-func NewKeySearch(key []byte) *Search { return &Search{key: key, keyFinder: search.NewKeyFinder(key)} }
+func NewKeySearch(key []byte) *Search { return &Search{key: key, keyFinder: typedkey.NewFinder(key)} }
 
 // invalidFilter is the error for an expression that does not compile, with a hint if there is one.
 func invalidFilter(err error) error {
@@ -77,7 +78,7 @@ func (s *Search) Match(r *kgo.Record, decoded schemacodec.Decoded) bool {
 	if s.Only != nil && !s.Only(r) {
 		return false
 	}
-	if s.key != nil && !s.keyFinder.IsStored(r.Key) && !s.keyFinder.IsDecoded(decoded) {
+	if s.key != nil && !s.keyFinder.IsStored(r.Key) && !s.keyFinder.IsDecoded(search.DecodedKey(decoded)) {
 		return false
 	}
 	if s.textFinder != nil && !s.textFinder.In(r, decoded) {

@@ -1,4 +1,4 @@
-package scan
+package scan_test
 
 import (
 	"context"
@@ -18,7 +18,7 @@ import (
 	"github.com/millrace/millrace/client/millracetest"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/logreader"
-	"github.com/millrace/millrace/internal/search"
+	"github.com/millrace/millrace/internal/ops/scan"
 )
 
 func must(t *testing.T, err error) {
@@ -47,7 +47,7 @@ type rig struct {
 	timeout    time.Duration
 
 	awaitTransactions bool
-	positions         Positions
+	positions         scan.Positions
 }
 
 func newRig(t *testing.T, addrs []string, partitions int32, configs map[string]*string) *rig {
@@ -108,7 +108,7 @@ func (r *rig) RequestBroker(ctx context.Context, broker int32, request kmsg.Requ
 
 // expect scans the topic, and compares the keys in any order. reason is a part of why the topic is
 // unfinished, or empty if it must be finished.
-func (r *rig) expect(reason string, want ...string) *search.Report {
+func (r *rig) expect(reason string, want ...string) *scan.Coverage {
 	r.t.Helper()
 	var keys []string
 	report := r.scan(r.t.Context(), func(record *kgo.Record) error {
@@ -124,16 +124,16 @@ func (r *rig) expect(reason string, want ...string) *search.Report {
 	return report
 }
 
-func (r *rig) scan(ctx context.Context, visit func(*kgo.Record) error) *search.Report {
+func (r *rig) scan(ctx context.Context, visit func(*kgo.Record) error) *scan.Coverage {
 	topics, err := logreader.ListTopics(ctx, r, r.topic)
 	must(r.t, err)
 
-	report := &search.Report{}
-	Scan{Cluster: r, Timeout: r.timeout, Report: report, Visit: visit, AwaitTransactions: r.awaitTransactions, Positions: r.positions}.Run(ctx, topics)
+	report := &scan.Coverage{}
+	scan.Scan{Cluster: r, Timeout: r.timeout, Report: report, Visit: visit, AwaitTransactions: r.awaitTransactions, Positions: r.positions}.Run(ctx, topics)
 	return report
 }
 
-func (r *rig) expectUnfinished(report *search.Report, reason string) {
+func (r *rig) expectUnfinished(report *scan.Coverage, reason string) {
 	r.t.Helper()
 	unfinished := report.Unfinished()
 	if (len(unfinished) == 0) != (reason == "") || !strings.Contains(fmt.Sprint(unfinished), reason) {
@@ -219,7 +219,7 @@ func awaitsAnOpenTransaction(r *rig) {
 }
 
 func goesOnFromItsPositions(r *rig) {
-	r.positions = Positions{}
+	r.positions = scan.Positions{}
 	r.produce(r.kafka, 0, "a")
 	r.expect("", "a")
 	r.expect("")

@@ -81,7 +81,7 @@ func (p *Plan) selectTopics() error {
 }
 
 func (p *Plan) selectedNames() ([]string, error) {
-	globs := p.request.Query.Globs
+	globs := p.request.Globs
 	if len(p.request.Records) == 0 {
 		return globs.Select(slices.Collect(maps.Keys(p.topics)))
 	}

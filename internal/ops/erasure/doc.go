@@ -1,4 +1,5 @@
-// Package erasure is the client's side of an erasure (docs/internals/erasure.md).
+// Package erasure is the client's side of an erasure (docs/internals/erasure.md), for the command line, the SDK and
+// the console. The SDK links it, so what needs schemas or the filter language comes with the request, as a [Search].
 //
 // [Eraser.Plan] reads the topics and changes nothing. [Plan.Begin] cancels scheduled records, writes tombstones and
 // gives the orders. [Plan.FollowLetters] then covers the dead letters that were written meanwhile. [Eraser.Status]

@@ -6,10 +6,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/ops/keyed"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/internal/search"
 )
 
 // This file decides about the records of a schedule. A scheduled record has up to three copies: under its id, in a
@@ -98,7 +98,7 @@ func (s *scheduleState) take(r *kgo.Record, matches matcher) error {
 		return nil
 	}
 
-	delivered := search.WithDeliveredKey(r)
+	delivered := keyed.WithDeliveredKey(r)
 	isMatch, err := matches(delivered)
 	if err != nil {
 		return err
@@ -125,7 +125,7 @@ func (s *scheduleState) takeClaim(claim *kgo.Record, matches matcher) error {
 		return nil
 	}
 
-	records, _, err := search.Claimed(claim)
+	records, _, err := keyed.Claimed(claim)
 	if err != nil {
 		return err
 	}

@@ -1,5 +1,5 @@
 // Package scan reads the records of many topics once, for millrace search, millrace aggregate and
-// millrace erase. Whatever it cannot read goes into a search.Report.
+// erasures. Whatever it cannot read goes into a [Coverage].
 package scan
 
 import (
@@ -14,7 +14,6 @@ import (
 
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/logreader"
-	"github.com/millrace/millrace/internal/search"
 )
 
 const (
@@ -35,7 +34,7 @@ type Scan struct {
 	Since time.Time
 	// Timeout is how long a request may take, and how long a partition may keep failing.
 	Timeout time.Duration
-	Report  *search.Report
+	Report  *Coverage
 	// Visit gets each record. Its error ends the scan.
 	Visit func(*kgo.Record) error
 	// Progress, unless nil, is often told how many partitions are left.
@@ -163,7 +162,7 @@ func (s Scan) rebound(result logreader.Result) *logreader.Cursor {
 	return &logreader.Cursor{Topic: c.Topic, TopicID: c.TopicID, Partition: c.Partition, Leader: c.Leader, Next: next, End: end}
 }
 
-var errTopicDeleted = fmt.Errorf("it was %w", search.ErrDeleted)
+var errTopicDeleted = fmt.Errorf("it was %w", ErrDeleted)
 
 // note reports what a result shows to be unreadable, and gives a partition up if another attempt is of no use.
 func (s Scan) note(result logreader.Result) {

@@ -1,4 +1,6 @@
-package search
+// Package typedkey compares the keys of records with those that a user has typed, for searches and erasures. One
+// text stands for several stored forms: itself, a number's eight bytes, the bytes of its hex, or any spelling of its JSON.
+package typedkey
 
 import (
 	"bytes"
@@ -9,53 +11,54 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
-
-	"github.com/millrace/millrace/internal/protocol/schemas"
-	"github.com/millrace/millrace/internal/schema/schemacodec"
 )
 
-// KeyFinder compares keys with one that a user has typed.
-type KeyFinder struct {
+// Finder compares keys with one that a user has typed.
+type Finder struct {
 	typed    []byte
 	asBinary []byte   // nil unless it is a whole number, or hex
 	asJSON   any      // nil unless it is JSON
 	compound *jsonKey // nil unless it is a JSON object or array
 }
 
-// NewKeyFinder returns a KeyFinder for a key that is not empty.
-func NewKeyFinder(typed []byte) *KeyFinder {
-	return &KeyFinder{typed: typed, asBinary: binaryKey(string(typed)), asJSON: parseJSON(typed), compound: newJSONKey(typed)}
+// NewFinder returns a Finder for a key that is not empty.
+func NewFinder(typed []byte) *Finder {
+	return &Finder{typed: typed, asBinary: binaryKey(string(typed)), asJSON: parseJSON(typed), compound: newJSONKey(typed)}
 }
 
 // IsStored reports whether a stored key is the typed one, as text, as JSON or in its binary form.
-func (f *KeyFinder) IsStored(key []byte) bool {
+func (f *Finder) IsStored(key []byte) bool {
 	if f.compound != nil && f.compound.equals(key) {
 		return true
 	}
 	return bytes.Equal(key, f.typed) || f.asBinary != nil && bytes.Equal(key, f.asBinary)
 }
 
-// IsDecoded reports whether a schema has decoded a record's key to the typed one.
-func (f *KeyFinder) IsDecoded(d schemacodec.Decoded) bool {
-	if d.IDs[schemas.Key] == 0 {
+// Decoded is a key as its schema has decoded it.
+type Decoded struct {
+	// Text is JSON, except that a string has no quotes.
+	Text, JSON []byte
+}
+
+// IsDecoded reports whether a schema has decoded a record's key to the typed one. d is nil for a key without a schema.
+func (f *Finder) IsDecoded(d *Decoded) bool {
+	if d == nil {
 		return false
 	}
 
 	// A string may be typed without its quotes, and a record with its fields in any order.
-	if bytes.Equal(d.Searchable().Key, f.typed) {
+	if bytes.Equal(d.Text, f.typed) {
 		return true
 	}
-	return f.asJSON != nil && reflect.DeepEqual(parseJSON(d.Key), f.asJSON)
+	return f.asJSON != nil && reflect.DeepEqual(parseJSON(d.JSON), f.asJSON)
 }
 
-// KeyOf returns what to type for a search to find the record by its key.
-func KeyOf(d schemacodec.Decoded) string {
-	key := d.Searchable().Key
-
+// Of returns what to type for a key that has no schema.
+func Of(key []byte) string {
 	// Neither a form nor a command line can hold a zero byte.
 	isText := utf8.Valid(key) && bytes.IndexByte(key, 0) < 0
 	switch {
-	case isText, d.IDs[schemas.Key] != 0:
+	case isText:
 		return string(key)
 	case len(key) == 8 && key[0] == 0:
 		return strconv.FormatUint(binary.BigEndian.Uint64(key), 10)

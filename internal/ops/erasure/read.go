@@ -3,6 +3,7 @@ package erasure
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -10,10 +11,9 @@ import (
 
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/logreader"
+	"github.com/millrace/millrace/internal/ops/scan"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/internal/search"
-	"github.com/millrace/millrace/internal/search/scan"
 )
 
 // This file reads the topics, and passes their records to the rules.
@@ -47,7 +47,7 @@ func untilEnd(t *topic, index int32, start, _ int64) (from, until int64) {
 }
 
 // scan passes a span of each partition to visit, with the aborted and the uncommitted records.
-func (p *Plan) scan(ctx context.Context, topics []*topic, within span, report *search.Report, visit func(*topic, *kgo.Record) error) {
+func (p *Plan) scan(ctx context.Context, topics []*topic, within span, report *scan.Coverage, visit func(*topic, *kgo.Record) error) {
 	var listed []logreader.Topic
 	for _, t := range topics {
 		listed = append(listed, t.Topic)
@@ -64,23 +64,54 @@ func (p *Plan) scan(ctx context.Context, topics []*topic, within span, report *s
 
 // read is scan, and fails unless it has read everything.
 func (p *Plan) read(ctx context.Context, topics []*topic, within span, visit func(*topic, *kgo.Record) error) error {
-	p.scan(ctx, topics, within, &p.search.Report, visit)
+	var report scan.Coverage
+	p.scan(ctx, topics, within, &report, p.withinMaxRecords(visit))
 
-	if !p.search.HasReadAll() {
-		return &IncompleteError{Unfinished: p.search.Unfinished(), Denied: p.search.Denied()}
+	unjudged := p.request.Search.Unfinished()
+	if !report.HasReadAll() || len(unjudged) > 0 {
+		return &IncompleteError{Unfinished: slices.Concat(report.Unfinished(), unjudged), Denied: report.Denied()}
 	}
 	return nil
+}
+
+// withinMaxRecords returns a visit that fails once more than Eraser.MaxRecords are chosen.
+func (p *Plan) withinMaxRecords(visit func(*topic, *kgo.Record) error) func(*topic, *kgo.Record) error {
+	limit := p.eraser.MaxRecords
+	if limit == 0 {
+		return visit
+	}
+
+	return func(t *topic, r *kgo.Record) error {
+		records := t.partitions[r.Partition].records
+		before := len(records)
+		err := visit(t, r)
+
+		p.held += len(records) - before
+		if p.held > limit {
+			return fmt.Errorf("over %d records are chosen", limit)
+		}
+		return err
+	}
+}
+
+// findKeys returns the indexes of the request's keys that a record has. It compares the stored key, and then the
+// decoded one.
+func (p *Plan) findKeys(ctx context.Context, r *kgo.Record) []int {
+	if found := p.keys.Stored(r.Key); len(found) > 0 {
+		return found
+	}
+	return p.keys.Decoded(p.request.Search.DecodeKey(ctx, r))
 }
 
 // matches reports whether the request chooses a record by itself.
 func (p *Plan) matches(ctx context.Context, r *kgo.Record) (bool, error) {
 	switch {
 	case p.keys != nil:
-		return p.noteKeys(p.search.FindKeys(ctx, p.keys, r)), nil
+		return p.noteKeys(p.findKeys(ctx, r)), nil
 	case len(p.places) > 0:
 		return p.places[Place{r.Topic, r.Partition, r.Offset}], nil
 	}
-	return p.search.Match(ctx, r)
+	return p.request.Search.Match(ctx, r)
 }
 
 // noteKeys takes the indexes of the request's keys that a record has, and reports whether there are any.
@@ -117,8 +148,8 @@ func (p *Plan) readSelected(ctx context.Context) error {
 		return nil
 	}
 	if !p.request.WholeKeys {
-		return refuse("add --whole-keys, which erases all records with those keys there",
-			"%s is keyed or compacted, so an older value would return in place of an erased one", tables[0].Name)
+		reason := tables[0].Name + " is keyed or compacted, so an older value would return in place of an erased one"
+		return &RefusedError{Reason: reason, NeedsWholeKeys: true}
 	}
 
 	return p.read(ctx, tables, untilEnd, func(t *topic, r *kgo.Record) error {
@@ -212,8 +243,8 @@ func (p *Plan) isChosenLetter(ctx context.Context, r *kgo.Record) bool {
 		return true
 	case isOfLaterRecord(r, source, p.began):
 		return false
-	case p.keys != nil && comesFrom(r, p.request.Query.Globs):
-		return p.noteKeys(p.search.FindKeys(ctx, p.keys, r))
+	case p.keys != nil && comesFrom(r, p.request.Globs):
+		return p.noteKeys(p.findKeys(ctx, r))
 	}
 	return source != nil && source.erasesKeyOf(r)
 }
@@ -230,7 +261,7 @@ func (p *Plan) findLetterTopics(ctx context.Context) ([]*topic, error) {
 
 	isNamed := func(t *topic) bool {
 		// With Records, the other topics of the globs have not been read.
-		if globs := p.request.Query.Globs; len(p.places) > 0 && len(globs) > 0 && globs.Match(t.Name) {
+		if globs := p.request.Globs; len(p.places) > 0 && len(globs) > 0 && globs.Match(t.Name) {
 			return true
 		}
 
@@ -279,7 +310,7 @@ func (p *Plan) sample(ctx context.Context, topics []*topic) error {
 	oldest := func(_ *topic, _ int32, start, end int64) (int64, int64) { return start, min(end, start+sampleOffsets) }
 	newest := func(_ *topic, _ int32, start, end int64) (int64, int64) { return max(start, end-sampleOffsets), end }
 
-	var report search.Report
+	var report scan.Coverage
 	for _, within := range []span{oldest, newest} {
 		p.scan(ctx, topics, within, &report, func(t *topic, r *kgo.Record) error {
 			t.noteWriter(r)
@@ -287,7 +318,7 @@ func (p *Plan) sample(ctx context.Context, topics []*topic) error {
 		})
 
 		// Retention and deletions in a topic that nobody has named are no reason to stop.
-		isDeletion := func(u search.Unfinished) bool { return errors.Is(u.Reason, search.ErrDeleted) }
+		isDeletion := func(u scan.Unfinished) bool { return errors.Is(u.Reason, scan.ErrDeleted) }
 		if unfinished := slices.DeleteFunc(report.Unfinished(), isDeletion); len(unfinished) > 0 {
 			return &IncompleteError{Unfinished: unfinished}
 		}

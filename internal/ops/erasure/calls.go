@@ -1,6 +1,7 @@
 package erasure
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,8 +10,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/logreader"
 	"github.com/millrace/millrace/internal/protocol/tags"
@@ -47,11 +48,11 @@ func (e *Eraser) retry(ctx context.Context, attempt func(context.Context) error)
 
 // mayPass reports whether another attempt can have another result.
 func mayPass(err error) bool {
-	rejection, isRejection := errors.AsType[*client.KafkaError](client.Typed(err))
+	code, isRejection := errors.AsType[*kerr.Error](err)
 	if isRejection {
-		return kerr.TypedErrorForCode(rejection.Code).Retriable && rejection.Code != kerr.UnknownTopicID.Code
+		return code.Retriable && code != kerr.UnknownTopicID
 	}
-	return !errors.As(err, new(*RefusedError))
+	return !errors.As(err, new(*RefusedError)) && !errors.Is(err, kgo.ErrClientClosed)
 }
 
 func errorOf(failure tags.ErasureFailure) error {
@@ -60,10 +61,7 @@ func errorOf(failure tags.ErasureFailure) error {
 	}
 
 	code := kerr.TypedErrorForCode(failure.Code)
-	if failure.Message == "" {
-		return client.Typed(code)
-	}
-	return &client.KafkaError{Code: code.Code, Name: code.Message, Message: failure.Message, Partition: -1}
+	return &ops.Rejection{Code: code, Message: cmp.Or(failure.Message, code.Description)}
 }
 
 // callBroker sends a call once. It leaves time for another attempt, since a frozen broker never responds.
@@ -157,7 +155,7 @@ func (e *Eraser) atLeaders(ctx context.Context, left []ops.Partition, send func(
 				}
 
 				left = append(left, partitions[i])
-				failure = fmt.Errorf("%s/%d: %w", partitions[i].Topic, partitions[i].Index, client.Typed(err))
+				failure = fmt.Errorf("%s/%d: %w", partitions[i].Topic, partitions[i].Index, err)
 				if !mayPass(err) {
 					return failure
 				}

@@ -1,4 +1,4 @@
-package erasure
+package erasure_test
 
 import (
 	"context"
@@ -12,12 +12,13 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/millracetest"
 	"github.com/millrace/millrace/internal/ops"
+	. "github.com/millrace/millrace/internal/ops/erasure"
 	"github.com/millrace/millrace/internal/ops/keyed"
 	"github.com/millrace/millrace/internal/ops/logreader"
+	"github.com/millrace/millrace/internal/ops/scan"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/recordfilter"
 	"github.com/millrace/millrace/internal/search"
-	"github.com/millrace/millrace/internal/search/scan"
 )
 
 // fixture is a cluster of one test.
@@ -25,6 +26,7 @@ type fixture struct {
 	*millracetest.Cluster
 	t      *testing.T
 	ctx    context.Context
+	client *client.Client
 	eraser *Eraser
 }
 
@@ -34,7 +36,13 @@ func start(t *testing.T, options ...millracetest.Option) *fixture {
 
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
-	return &fixture{cluster, t, ctx, &Eraser{Client: cluster.Client(), Timeout: time.Minute}}
+
+	c := cluster.Client()
+	return &fixture{cluster, t, ctx, c, eraserOf(c)}
+}
+
+func eraserOf(c *client.Client) *Eraser {
+	return &Eraser{Cluster: ops.KgoTransport(c.Kgo()), Timeout: time.Minute}
 }
 
 func (f *fixture) check(err error) {
@@ -74,30 +82,30 @@ func (f *fixture) schedule(topic, id, key, value string, delay time.Duration) {
 	when, err := keyed.After(delay)
 	f.check(err)
 
-	s := keyed.NewSchedule(f.eraser.transport(), topic)
+	s := keyed.NewSchedule(f.eraser.Cluster, topic)
 	r := &kgo.Record{Topic: topic, Key: []byte(key), Value: []byte(value)}
 	f.check(s.Wrap(r, id, when))
 	f.check(s.Put(f.ctx, r))
 }
 
-func (f *fixture) query(r search.Request) *search.Query {
+// search returns one for a text, or without a condition.
+func (f *fixture) search(text string) Search {
 	f.t.Helper()
-	r.Since = "all"
-	query, err := search.Parse(r, time.Now(), recordfilter.Compile)
+	query, err := search.Parse(search.Request{Text: text, Since: "all"}, time.Now(), recordfilter.Compile)
 	f.check(err)
-	return query
+	return search.New(query, nil)
 }
 
 func (f *fixture) byKeys(glob string, keys ...string) Request {
-	return Request{Query: f.query(search.Request{Globs: []string{glob}}), Keys: keys}
+	return Request{Globs: []string{glob}, Search: f.search(""), Keys: keys}
 }
 
 func (f *fixture) byText(glob, text string) Request {
-	return Request{Query: f.query(search.Request{Globs: []string{glob}, Text: text})}
+	return Request{Globs: []string{glob}, Search: f.search(text)}
 }
 
 func (f *fixture) byRecord(r *kgo.Record) Request {
-	return Request{Query: f.query(search.Request{}), Records: []Place{{r.Topic, r.Partition, r.Offset}}}
+	return Request{Search: f.search(""), Records: []Place{{r.Topic, r.Partition, r.Offset}}}
 }
 
 func (f *fixture) plan(request Request) *Plan {
@@ -133,15 +141,15 @@ func (f *fixture) erase(request Request) {
 // stored returns all records of a topic, also the aborted ones, each as OFFSET:KEY=VALUE, sorted.
 func (f *fixture) stored(topic string) (records []string) {
 	f.t.Helper()
-	topics, err := logreader.ListTopics(f.ctx, f.eraser.transport(), topic)
+	topics, err := logreader.ListTopics(f.ctx, f.eraser.Cluster, topic)
 	f.check(err)
 
-	var report search.Report
+	var report scan.Coverage
 	visit := func(r *kgo.Record) error {
 		records = append(records, strconv.FormatInt(r.Offset, 10)+":"+string(r.Key)+"="+string(r.Value))
 		return nil
 	}
-	scan.Scan{Cluster: f.eraser.transport(), Timeout: time.Minute, Report: &report, Uncommitted: true, Visit: visit}.Run(f.ctx, topics)
+	scan.Scan{Cluster: f.eraser.Cluster, Timeout: time.Minute, Report: &report, Uncommitted: true, Visit: visit}.Run(f.ctx, topics)
 	if !report.HasReadAll() {
 		f.t.Fatal(report.Unread())
 	}
@@ -159,14 +167,14 @@ func (f *fixture) wantStored(topic string, want ...string) {
 
 func (f *fixture) endOf(topic string) int64 {
 	f.t.Helper()
-	ends := ops.OffsetsOfTopic(f.ctx, f.eraser.Client.Kgo(), ops.HighWatermark, topic)
+	ends := ops.OffsetsOfTopic(f.ctx, f.client.Kgo(), ops.HighWatermark, topic)
 	f.check(ends.Err)
 	return ends.Of(0)
 }
 
 func (f *fixture) wantNoErasure() {
 	f.t.Helper()
-	all, err := (&Eraser{Client: f.Client(), Timeout: time.Minute}).List(f.ctx)
+	all, err := eraserOf(f.Client()).List(f.ctx)
 	f.check(err)
 	if len(all) > 0 {
 		f.t.Errorf("there are erasures: %+v", all)

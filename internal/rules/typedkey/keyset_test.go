@@ -1,4 +1,4 @@
-package search
+package typedkey
 
 import (
 	"slices"
@@ -12,11 +12,11 @@ func TestKeySetFindsWhatItsFindersFind(t *testing.T) {
 		`{ "b": "\u003c\u00e9>", "a": 1 }`, `{"a":1.0,"b":"<é>"}`, `[1,2]`, `[2,1]`, `{"a":`,
 	}
 
-	set := NewKeySet(typed)
+	set := NewSet(typed)
 	for _, key := range stored {
 		var want []int
 		for i := range typed {
-			if NewKeyFinder([]byte(typed[i])).IsStored([]byte(key)) {
+			if NewFinder([]byte(typed[i])).IsStored([]byte(key)) {
 				want = append(want, i)
 			}
 		}

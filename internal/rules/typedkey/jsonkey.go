@@ -1,4 +1,4 @@
-package search
+package typedkey
 
 import (
 	"bytes"
@@ -10,9 +10,9 @@ import (
 // can take twenty times its size.
 const maxJSONKey = 64 << 10
 
-// IsJSONKey reports whether a key is a JSON object or array, which a search finds in any spelling.
+// IsJSON reports whether a key is a JSON object or array, which a search finds in any spelling.
 // Other keys are text, in which a space counts.
-func IsJSONKey(key []byte) bool { return beginsObjectOrArray(key) && json.Valid(key) }
+func IsJSON(key []byte) bool { return beginsObjectOrArray(key) && json.Valid(key) }
 
 func beginsObjectOrArray(key []byte) bool {
 	key = bytes.TrimSpace(key)
@@ -28,7 +28,7 @@ type jsonKey struct {
 
 // newJSONKey returns nil for any other key.
 func newJSONKey(typed []byte) *jsonKey {
-	if !IsJSONKey(typed) {
+	if !IsJSON(typed) {
 		return nil
 	}
 	return &jsonKey{value: parseJSON(typed), checksum: unorderedChecksum(typed), hasEscapes: hasEscapes(typed)}

@@ -5,11 +5,15 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/millrace/millrace/internal/search"
+	"github.com/millrace/millrace/internal/ops/scan"
 )
 
 // RefusedError is a request that cannot be carried out safely.
-type RefusedError struct{ Reason, Hint string }
+type RefusedError struct {
+	Reason, Hint string
+	// NeedsWholeKeys says that Request.WholeKeys is the remedy. Each front end has its own name for that.
+	NeedsWholeKeys bool
+}
 
 // Error gives the reason.
 func (e *RefusedError) Error() string { return e.Reason }
@@ -20,7 +24,7 @@ func refuse(hint, format string, args ...any) error {
 
 // IncompleteError says that some topics may have chosen records which were not found.
 type IncompleteError struct {
-	Unfinished []search.Unfinished
+	Unfinished []scan.Unfinished
 	// Denied are those that the user may not read.
 	Denied []string
 }
@@ -35,6 +39,14 @@ func (e *IncompleteError) Error() string {
 		reasons = append(reasons, strings.Join(e.Denied, ", ")+" (you may not read it)")
 	}
 	return "the search is incomplete in " + strings.Join(reasons, "; ")
+}
+
+// Unwrap returns the reasons.
+func (e *IncompleteError) Unwrap() (reasons []error) {
+	for _, u := range e.Unfinished {
+		reasons = append(reasons, u.Reason)
+	}
+	return reasons
 }
 
 // ErrChanged is within the error about a key that was written after the plan had read it. A tombstone would

@@ -11,7 +11,6 @@ import (
 	"github.com/millrace/millrace/internal/ops/connectorstatus"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 // This file finds out who else may have the records of some topics.
@@ -42,7 +41,7 @@ func (e *Eraser) unreachedOfGroups(ctx context.Context, topics []string) (places
 	}
 
 	for _, r := range readers {
-		if cluster, isMirror := strings.CutPrefix(r.group, transfer.MirrorGroupPrefix); isMirror {
+		if cluster, isMirror := strings.CutPrefix(r.group, protocol.MirrorGroupPrefix); isMirror {
 			places = append(places, fmt.Sprintf("the mirror's copy of %s in cluster %s", r.topic, cluster))
 		}
 		if r.table != "" {
@@ -86,26 +85,11 @@ func (e *Eraser) readersOf(ctx context.Context, topics []string) (readers []read
 	ctx, cancel := context.WithTimeout(ops.Optional(ctx), min(e.Timeout, 2*statusWait))
 	defer cancel()
 
-	groups, failure := e.Client.Admin().Groups(ctx)
-	var names []string
-	for _, group := range groups {
-		if !group.IsQueue() {
-			names = append(names, group.Name)
-		}
-	}
-
-	for group, fetched := range e.Client.Admin().Kadm().FetchManyOffsets(ctx, names...) {
-		if fetched.Err != nil {
-			failure = fetched.Err
-		}
-
-		for _, topic := range topics {
-			for _, offset := range fetched.Fetched[topic] {
-				r := readerOf(group, topic, offset.Metadata)
-				if !slices.Contains(readers, r) {
-					readers = append(readers, r)
-				}
-			}
+	commits, failure := e.commitsIn(ctx, topics)
+	for _, c := range commits {
+		r := readerOf(c.group, c.topic, c.metadata)
+		if !slices.Contains(readers, r) {
+			readers = append(readers, r)
 		}
 	}
 	return readers, failure

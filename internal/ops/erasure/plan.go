@@ -2,7 +2,6 @@ package erasure
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,10 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol/tags"
-	"github.com/millrace/millrace/internal/search"
+	"github.com/millrace/millrace/internal/rules/typedkey"
 )
 
 // Plan is what a request chooses, and how far its erasure has come. One goroutine at a time may use it.
@@ -26,9 +24,10 @@ type Plan struct {
 	request Request
 	began   time.Time
 
-	search *search.Search
+	// held counts the chosen records.
+	held int
 	// keys is nil unless the request has Keys, and places is empty unless it has Records.
-	keys       *search.KeySet
+	keys       *typedkey.Set
 	isKeyFound []bool
 	places     map[Place]bool
 
@@ -43,19 +42,19 @@ type Plan struct {
 
 // Plan finds the chosen records and their copies, and checks that all of them can be erased. It changes nothing.
 func (e *Eraser) Plan(ctx context.Context, request Request) (*Plan, error) {
-	if len(request.Keys)+len(request.Records) == 0 && !request.Query.HasCondition() {
-		return nil, refuse("give keys, records or a condition", "the request would choose every record")
+	if err := request.check(); err != nil {
+		return nil, err
 	}
 
 	p := &Plan{
-		eraser: e, request: request, began: time.Now(), search: search.New(request.Query, e.Codec),
+		eraser: e, request: request, began: time.Now(),
 		places: map[Place]bool{}, topics: map[string]*topic{}, schedules: map[string]*scheduleState{}, ordered: map[ops.Partition]bool{},
 	}
 	for _, place := range request.Records {
 		p.places[place] = true
 	}
 	if len(request.Keys) > 0 {
-		p.keys = search.NewKeySet(request.Keys)
+		p.keys = typedkey.NewSet(request.Keys)
 		p.isKeyFound = make([]bool, len(request.Keys))
 	}
 
@@ -193,20 +192,6 @@ func (p *Plan) checkProjections(ctx context.Context) error {
 	return nil
 }
 
-func (e *Eraser) hasMembers(ctx context.Context, group string) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, e.Timeout)
-	defer cancel()
-
-	groups, err := e.Client.Admin().Groups(ctx, group)
-	if errors.Is(err, client.ErrUnknownGroup) {
-		return false, nil
-	}
-	if err != nil {
-		return false, err
-	}
-	return len(groups[0].Members) > 0, groups[0].Err
-}
-
 // Part is what a plan does to one topic.
 type Part struct {
 	Topic string `json:"topic"`
@@ -263,6 +248,3 @@ func (p *Plan) KeysNotFound() (indexes []int) {
 
 // Unreadable returns the topics that the user may describe and not read. They were not searched for dead letters.
 func (p *Plan) Unreadable() []string { return p.unreadable }
-
-// Notes returns a sentence for each kind of records on which the conditions have failed.
-func (p *Plan) Notes() []string { return p.search.Notes() }

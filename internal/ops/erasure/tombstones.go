@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/keyed"
 )
@@ -158,7 +157,7 @@ func (p *Plan) produce(ctx context.Context, t *topic, index int32, batch kmsg.Re
 		if len(topics) != 1 || len(topics[0].Partitions) != 1 {
 			return []error{ops.ErrOmitted}
 		}
-		return []error{client.Typed(kerr.ErrorForCode(topics[0].Partitions[0].ErrorCode))}
+		return []error{kerr.ErrorForCode(topics[0].Partitions[0].ErrorCode)}
 	}
 
 	err := p.eraser.atLeaders(ctx, []ops.Partition{{Topic: t.Name, Index: index}}, send)

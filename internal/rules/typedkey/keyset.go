@@ -1,30 +1,24 @@
-package search
+package typedkey
 
 import (
-	"context"
 	"encoding/json"
 	"slices"
-
-	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/millrace/millrace/internal/protocol/schemas"
-	"github.com/millrace/millrace/internal/schema/schemacodec"
 )
 
-// KeySet finds many typed keys at the cost of one. It only looks up which of them a record may have, and their
-// KeyFinders decide.
-type KeySet struct {
-	finders []*KeyFinder
+// Set finds many typed keys at the cost of one. It only looks up which of them a record may have, and their
+// Finders decide.
+type Set struct {
+	finders []*Finder
 	// byForm has the indexes of the finders by their text and their binary form, and byJSON by their normal JSON.
 	byForm, byJSON map[string][]int
 	hasCompound    bool
 }
 
-// NewKeySet returns a KeySet for keys that are not empty.
-func NewKeySet(typed []string) *KeySet {
-	set := &KeySet{byForm: map[string][]int{}, byJSON: map[string][]int{}}
+// NewSet returns a Set for keys that are not empty.
+func NewSet(typed []string) *Set {
+	set := &Set{byForm: map[string][]int{}, byJSON: map[string][]int{}}
 	for i, key := range typed {
-		finder := NewKeyFinder([]byte(key))
+		finder := NewFinder([]byte(key))
 		set.finders = append(set.finders, finder)
 
 		set.byForm[key] = append(set.byForm[key], i)
@@ -42,7 +36,7 @@ func NewKeySet(typed []string) *KeySet {
 }
 
 // Forms returns the stored forms that the keys have in any topic: their text, and the bytes that it can stand for.
-func (set *KeySet) Forms() map[string]bool {
+func (set *Set) Forms() map[string]bool {
 	forms := make(map[string]bool, len(set.byForm))
 	for form := range set.byForm {
 		forms[form] = true
@@ -50,8 +44,8 @@ func (set *KeySet) Forms() map[string]bool {
 	return forms
 }
 
-// Stored returns the indexes of the keys for which [KeyFinder.IsStored] holds. One may be repeated.
-func (set *KeySet) Stored(key []byte) []int {
+// Stored returns the indexes of the keys for which [Finder.IsStored] holds. One may be repeated.
+func (set *Set) Stored(key []byte) []int {
 	candidates := slices.Clone(set.byForm[string(key)])
 	if set.hasCompound && len(key) <= maxJSONKey && beginsObjectOrArray(key) {
 		candidates = append(candidates, set.byJSON[normalJSON(key)]...)
@@ -59,15 +53,15 @@ func (set *KeySet) Stored(key []byte) []int {
 	return slices.DeleteFunc(candidates, func(i int) bool { return !set.finders[i].IsStored(key) })
 }
 
-// decoded is Stored for [KeyFinder.IsDecoded].
-func (set *KeySet) decoded(d schemacodec.Decoded) []int {
-	if d.IDs[schemas.Key] == 0 {
+// Decoded is Stored for [Finder.IsDecoded].
+func (set *Set) Decoded(d *Decoded) []int {
+	if d == nil {
 		return nil
 	}
 
-	candidates := slices.Clone(set.byForm[string(d.Searchable().Key)])
+	candidates := slices.Clone(set.byForm[string(d.Text)])
 	if len(set.byJSON) > 0 {
-		candidates = append(candidates, set.byJSON[normalJSON(d.Key)]...)
+		candidates = append(candidates, set.byJSON[normalJSON(d.JSON)]...)
 	}
 	return slices.DeleteFunc(candidates, func(i int) bool { return !set.finders[i].IsDecoded(d) })
 }
@@ -76,16 +70,4 @@ func (set *KeySet) decoded(d schemacodec.Decoded) []int {
 func normalJSON(text []byte) string {
 	normal, _ := json.Marshal(parseJSON(text)) // What was parsed can be encoded.
 	return string(normal)
-}
-
-// FindKeys returns the indexes of the keys of a set that a record has. It compares the stored key, and then the
-// decoded one.
-func (s *Search) FindKeys(ctx context.Context, set *KeySet, r *kgo.Record) []int {
-	if found := set.Stored(r.Key); len(found) > 0 {
-		return found
-	}
-
-	decoded, err := s.decode(ctx, r, keyOnly)
-	s.reportUndecoded(decoded, err)
-	return set.decoded(decoded)
 }

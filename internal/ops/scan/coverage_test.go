@@ -1,4 +1,4 @@
-package search
+package scan
 
 import (
 	"errors"
@@ -8,7 +8,7 @@ import (
 func TestAFewDeletedRecordsDoNotHideWhyATopicWasLeft(t *testing.T) {
 	outOfTime := errors.New("out of time")
 
-	var report Report
+	var report Coverage
 	report.MarkDeleted("t", 0, 0, 5)
 	report.MarkUnfinished("t", outOfTime)
 	report.MarkUnfinished("t", outOfTime)

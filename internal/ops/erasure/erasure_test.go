@@ -1,4 +1,4 @@
-package erasure
+package erasure_test
 
 import (
 	"context"
@@ -15,11 +15,10 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/millracetest"
 	"github.com/millrace/millrace/internal/ops/connectorstatus"
+	. "github.com/millrace/millrace/internal/ops/erasure"
 	"github.com/millrace/millrace/internal/ops/keyed"
 	"github.com/millrace/millrace/internal/protocol"
-	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/internal/search"
 )
 
 func TestAKeyIsErasedInEachFormAndLaterRecordsStay(t *testing.T) {
@@ -121,7 +120,7 @@ func TestAKeyThatHasChangedStopsTheErasure(t *testing.T) {
 		if err := plan.Begin(f.ctx); !errors.Is(err, ErrChanged) {
 			t.Errorf("%s: the error is %v", topic, err)
 		}
-		if topic == "keyed" && !errors.Is(plan.writeTombstones(f.ctx), ErrChanged) {
+		if topic == "keyed" && !errors.Is(plan.WriteTombstones(f.ctx), ErrChanged) {
 			t.Error("the tombstone does not expect the version that was shown")
 		}
 		f.wantStored(topic, "0:a=shown", "1:a=later")
@@ -156,14 +155,14 @@ func TestANamedTopicIsSearchedWholeForLetters(t *testing.T) {
 	f.CreateTopic("orders", 1)
 	f.CreateTopic("mixed", 1)
 
-	others := slices.Repeat([]string{"other"}, sampleOffsets)
+	others := slices.Repeat([]string{"other"}, SampleOffsets)
 	chosen := f.put("orders", "a", "secret")
 	f.Send("mixed", others...)
 	f.SendRecords(letterOf(chosen, "mixed"))
 	f.Send("mixed", others...)
 
 	request := f.byRecord(chosen)
-	request.Query = f.query(search.Request{Globs: []string{"orders", "mixed"}})
+	request.Globs = []string{"orders", "mixed"}
 	if parts := f.plan(request).Parts(); len(parts) != 2 || parts[1].Records != 1 {
 		t.Errorf("the plan is %+v, want the record and its letter", parts)
 	}
@@ -184,7 +183,7 @@ func TestLateLettersGetAFurtherOrder(t *testing.T) {
 
 	f.CreateTopic("dead.new", 1)
 	later := letterOf(f.put("orders", "a", "later"), "dead.new")
-	later.Timestamp = plan.began.Add(time.Second)
+	later.Timestamp = plan.Began().Add(time.Second)
 	f.SendRecords(letterOf(chosen, "dead.new"), later)
 	f.finish(plan)
 
@@ -215,7 +214,7 @@ func (f *fixture) wantNowhere(topic, text string) {
 
 func (f *fixture) wantPending(topic string, want ...string) {
 	f.t.Helper()
-	pending, _, err := keyed.NewSchedule(f.eraser.transport(), topic).List(f.ctx, 10)
+	pending, _, err := keyed.NewSchedule(f.eraser.Cluster, topic).List(f.ctx, 10)
 	f.check(err)
 
 	var ids []string
@@ -265,7 +264,7 @@ func TestARecordThatIsDeliveredAfterThePlanIsErased(t *testing.T) {
 
 	plan := f.plan(f.byKeys("t", "a"))
 	resume := []kadm.AlterConfig{{Name: protocol.SchedulePausedKey, Value: new("false")}}
-	_, err := f.eraser.Client.Admin().Kadm().AlterTopicConfigs(f.ctx, resume, "__scheduled.t")
+	_, err := f.client.Admin().Kadm().AlterTopicConfigs(f.ctx, resume, "__scheduled.t")
 	f.check(err)
 	f.Read("t", 2)
 	f.carryOut(plan)
@@ -280,8 +279,8 @@ func TestAnOpenClaimIsAwaited(t *testing.T) {
 	f.put("t", "a", "secret")
 	plan := f.plan(f.byKeys("t", "a"))
 
-	plan.schedules["t"].openClaims[claimKey{0, "\x00\x00\x00\x00\x00"}] = true
-	ctx, cancel := context.WithTimeout(f.ctx, 5*pause)
+	plan.OpenClaim("t")
+	ctx, cancel := context.WithTimeout(f.ctx, 5*Pause)
 	defer cancel()
 
 	if err := plan.Begin(ctx); err == nil {
@@ -295,8 +294,8 @@ func TestAProjectionsTableIsRefusedWhileItRuns(t *testing.T) {
 	f.CreateTopic("words", 1)
 	f.put("words", "a", `"a"`)
 
-	source := client.NewTopic(f.eraser.Client, "words", client.JSON[string](), nil)
-	table := client.NewTopic(f.eraser.Client, "counts", client.JSON[int](), nil)
+	source := client.NewTopic(f.client, "words", client.JSON[string](), nil)
+	table := client.NewTopic(f.client, "counts", client.JSON[int](), nil)
 	fold := func(_ context.Context, m *client.Message[string], rows *client.Rows[int]) error {
 		rows.Put(m.Value, 1)
 		return nil
@@ -329,7 +328,7 @@ func TestMirrorsAndConnectorsAreNamed(t *testing.T) {
 	f := start(t)
 	f.CreateTopic("t", 1)
 	f.CreateTopic(connectorstatus.ReportsTopic("lake"), 1)
-	f.check(f.eraser.Client.Admin().Kadm().CommitAllOffsets(f.ctx, "millrace-mirror.far", kadm.OffsetsList{{Topic: "t"}}.Offsets()))
+	f.check(f.client.Admin().Kadm().CommitAllOffsets(f.ctx, "millrace-mirror.far", kadm.OffsetsList{{Topic: "t"}}.Offsets()))
 
 	report := connectorstatus.Report{Connector: "lake", Copy: "a", Type: connectorstatus.IcebergType, State: connectorstatus.Running}
 	report.Topics.Reads = "t"
@@ -366,7 +365,7 @@ func TestOneDenialRefusesEverything(t *testing.T) {
 	f.schedule("shop.orders", "id", "a", "secret", time.Hour)
 
 	as := func(name string, rights ...millracetest.Right) *Eraser {
-		return &Eraser{Client: f.Client(f.CreateUser(name, rights...).Login()), Timeout: time.Minute}
+		return eraserOf(f.Client(f.CreateUser(name, rights...).Login()))
 	}
 
 	// but returns all rights on all topics, except on one.
@@ -386,13 +385,13 @@ func TestOneDenialRefusesEverything(t *testing.T) {
 		"no-cancel":  but("__scheduled.shop.orders", read, alter, remove),
 		"no-letters": but("dead", read),
 	} {
-		if _, err := as(name, rights...).Plan(f.ctx, f.byKeys("shop.*", "a")); !errors.Is(err, client.ErrDenied) {
+		if _, err := as(name, rights...).Plan(f.ctx, f.byKeys("shop.*", "a")); !errors.Is(client.Typed(err), client.ErrDenied) {
 			t.Errorf("%s: the error is %v", name, err)
 		}
 	}
 
 	handler := kadm.OffsetsList{{Topic: "shop.orders", Metadata: rules.RunMark{DeadLetter: "dead"}.AddTo("")}}
-	f.check(f.eraser.Client.Admin().Kadm().CommitAllOffsets(f.ctx, "billing", handler.Offsets()))
+	f.check(f.client.Admin().Kadm().CommitAllOffsets(f.ctx, "billing", handler.Offsets()))
 	seesHandler := millracetest.Consumes("shop.orders", "billing")
 
 	blind := as("blind", but("shop.table", write)...)
@@ -413,7 +412,7 @@ func TestOneDenialRefusesEverything(t *testing.T) {
 	f.wantStored("dead")
 	f.wantPending("shop.orders")
 
-	if _, err := blind.Status(f.ctx, 1); !errors.Is(err, client.ErrDenied) {
+	if _, err := blind.Status(f.ctx, 1); !errors.Is(client.Typed(err), client.ErrDenied) {
 		t.Errorf("the status without Read on all its topics: %v", err)
 	}
 }
@@ -425,12 +424,15 @@ func TestWhatCannotBeErasedIsRefused(t *testing.T) {
 	f.put("t", "a", "stays")
 
 	for name, request := range map[string]Request{
-		"no condition":        f.byKeys("t"),
-		"a schedule":          f.byKeys("__scheduled.t", "a"),
-		"the cluster's own":   f.byKeys("__connectors", "a"),
-		"a missing offset":    f.byRecord(&kgo.Record{Topic: "t", Offset: 1}),
-		"a missing partition": f.byRecord(&kgo.Record{Topic: "t", Partition: 1}),
-		"another topic":       {Query: f.query(search.Request{Globs: []string{"u"}}), Records: []Place{{"t", 0, 0}}},
+		"no condition":         f.byKeys("t"),
+		"an empty key":         f.byKeys("t", "a", ""),
+		"no topic":             {Keys: []string{"a"}, Search: f.search("")},
+		"keys and a condition": {Globs: []string{"t"}, Keys: []string{"a"}, Search: f.search("stays")},
+		"a schedule":           f.byKeys("__scheduled.t", "a"),
+		"the cluster's own":    f.byKeys("__connectors", "a"),
+		"a missing offset":     f.byRecord(&kgo.Record{Topic: "t", Offset: 1}),
+		"a missing partition":  f.byRecord(&kgo.Record{Topic: "t", Partition: 1}),
+		"another topic":        {Globs: []string{"u"}, Search: f.search(""), Records: []Place{{"t", 0, 0}}},
 	} {
 		if _, err := f.eraser.Plan(f.ctx, request); !errors.As(err, new(*RefusedError)) {
 			t.Errorf("%s: the error is %v", name, err)
@@ -447,7 +449,7 @@ func TestATopicOfTheSameNameIsSpared(t *testing.T) {
 	f.CreateTopic("t", 1)
 	plan := f.plan(f.byRecord(f.put("t", "a", "chosen")))
 
-	f.check(f.eraser.Client.Admin().Delete(f.ctx, "t"))
+	f.check(f.client.Admin().Delete(f.ctx, "t"))
 	f.CreateTopic("t", 1)
 	if err := plan.Begin(f.ctx); err == nil {
 		t.Error("the erasure has begun")
@@ -477,38 +479,4 @@ func TestABrokerThatIsAwayIsNotClean(t *testing.T) {
 	f.Restart(away)
 	f.finish(plan)
 	f.wantStored("t")
-}
-
-func TestStatusIsCleanOnlyIfEveryBrokerShowsIt(t *testing.T) {
-	clean := brokerAnswer{status: &tags.ErasureStatus{Orders: 2, Replicas: []tags.ErasureReplica{{Topic: "t"}}}}
-	first := &tags.ErasureStatus{Orders: 1, Brokers: []int32{1, 2}}
-
-	if status := combine(first, []brokerAnswer{clean, clean}); !status.IsClean() {
-		t.Errorf("two clean brokers give %+v", status)
-	}
-
-	for name, other := range map[string]brokerAnswer{
-		"away":         {err: context.DeadlineExceeded},
-		"fewer orders": {status: &tags.ErasureStatus{Orders: 1}},
-		"pending":      {status: &tags.ErasureStatus{Orders: 2, Replicas: []tags.ErasureReplica{{Topic: "t", Pending: "a transaction is open"}}}},
-		"leftovers":    {status: &tags.ErasureStatus{Orders: 2, Leftovers: []string{"quarantine/t-0"}}},
-	} {
-		if combine(first, []brokerAnswer{clean, other}).IsClean() {
-			t.Errorf("%s: the status is clean", name)
-		}
-	}
-}
-
-func TestAnOrderByOffsetsHasTheTermOfItsRecords(t *testing.T) {
-	chosenIn := &topic{partitions: []*partition{{records: map[int64]*chosen{}}}}
-	chosenIn.chooseRecord(&kgo.Record{Offset: 9, LeaderEpoch: 3})
-	chosenIn.chooseRecord(&kgo.Record{Offset: 4, LeaderEpoch: 2})
-
-	o := offsetOrders([]*topic{chosenIn})[0]
-	o.setTerms(nil)
-
-	got := o.Topics[0].Partitions[0]
-	if got.Term != 3 || got.End != 10 || !slices.Equal(got.Offsets, []int64{4, 9}) {
-		t.Errorf("the order has %+v", got)
-	}
 }

@@ -11,7 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/timeutil"
@@ -94,6 +93,9 @@ type brokerAnswer struct {
 
 // Status asks every registered broker about its disk.
 func (e *Eraser) Status(ctx context.Context, number uint64) (Status, error) {
+	if number == 0 {
+		return Status{}, fmt.Errorf("%w 0", ErrUnknownErasure)
+	}
 	call := tags.ErasureRequest{Status: number}
 
 	// The first answer is from a broker that has caught up with the metadata, so it names all the others.
@@ -154,7 +156,7 @@ func combine(first *tags.ErasureStatus, answers []brokerAnswer) Status {
 
 // whyUnknown returns why an answer says nothing about an erasure with so many orders, or "".
 func (a brokerAnswer) whyUnknown(orders int) string {
-	rejection, isRejection := errors.AsType[*client.KafkaError](a.err)
+	rejection, isRejection := errors.AsType[*ops.Rejection](a.err)
 
 	switch {
 	case isRejection:
