@@ -21,6 +21,9 @@ import (
 	"github.com/millrace/millrace/internal/ops/scan"
 )
 
+// fetchBytes is as much as one fetch of a scan returns.
+const fetchBytes = 2 << 20
+
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -201,7 +204,7 @@ func notesAnOpenTransaction(r *rig) {
 	r.produce(c, 0, "open")
 	r.produce(r.kafka, 0, "behind")
 
-	notes := r.expect("", "before").Notes()
+	notes := r.expect("", "before").Hidden()
 	if len(notes) != 1 || !strings.Contains(notes[0], "open transaction") {
 		r.t.Errorf("the notes are %q", notes)
 	}
@@ -262,7 +265,7 @@ func reportsARecreatedTopic(r *rig) {
 		}
 		return r.produceOne(ofNewTopic, 0, "new")
 	}
-	r.expect(errTopicDeleted.Error())
+	r.expect("it was deleted during the search")
 }
 
 func waitsForALeader(r *rig) {
@@ -298,7 +301,7 @@ func notesADeniedTopic(r *rig) {
 	r.produce(r.kafka, 0, "a")
 	r.editFetch = func(p *kmsg.FetchResponseTopicPartition) { p.ErrorCode = kerr.TopicAuthorizationFailed.Code }
 
-	notes := r.expect("").Notes()
+	notes := r.expect("").Hidden()
 	if len(notes) != 1 || !strings.Contains(notes[0], "may not read") {
 		r.t.Errorf("the notes are %q", notes)
 	}
