@@ -5,14 +5,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace/millrace/internal/protocol/schemas"
 	"github.com/millrace/millrace/internal/rules/typedkey"
 	"github.com/millrace/millrace/internal/schema/schemacodec"
 )
 
 // DecodedKey returns a record's key as its schema has decoded it, or nil if none has.
 func DecodedKey(d schemacodec.Decoded) *typedkey.Decoded {
-	if d.IDs[schemas.Key] == 0 {
+	if !d.HasDecodedKey() {
 		return nil
 	}
 	return &typedkey.Decoded{Text: d.Searchable().Key, JSON: d.Key}

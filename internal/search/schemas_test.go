@@ -87,6 +87,7 @@ func TestRecordsWithSchemas(t *testing.T) {
 	ofStrings := registryWith("any", "AVRO", `"string"`)
 	ofMaps := registryWith("any", "AVRO", `{"type":"map","values":"int"}`)
 	ofBytes := registryWith("any", "PROTOBUF", `syntax = "proto3"; message M { bytes b = 1; }`)
+	withoutIDs := responding(http.StatusOK, `{"schema":"\"string\""}`)
 	byValue := Request{Filter: `value == "hello"`}
 
 	for name, c := range map[string]struct {
@@ -102,6 +103,7 @@ func TestRecordsWithSchemas(t *testing.T) {
 		"a key":                  {ofStrings, Request{Key: "hello"}, record(hello, ""), found},
 		"a key in quotes":        {ofStrings, Request{Key: `"hello"`}, record(hello, ""), found},
 		"a key in another order": {ofMaps, Request{Key: `{"b": 2, "a": 1}`}, record(twoPairs, ""), found},
+		"a key with only a GUID": {withoutIDs, Request{Key: "hello"}, record("\x0ahello", "", "__key_schema_id", "\x01sixteen bytes..."), found},
 		"a part of a key":        {ofMaps, Request{Key: `{"a":1}`}, record(twoPairs, ""), notFound},
 
 		"a value with an unknown id": {emptyRegistry, byValue, record("", hello), noted},

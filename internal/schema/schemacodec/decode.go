@@ -275,11 +275,14 @@ func (d Decoded) WithValue(text []byte) Decoded {
 // Message returns the name of a decoded part's Protobuf message, or "" for other formats.
 func (d Decoded) Message(part schemas.Part) string { return d.shown[part].Message }
 
+// HasDecodedKey reports whether a schema has decoded the key. One that names its schema by a GUID may have no id.
+func (d Decoded) HasDecodedKey() bool {
+	return d.IDs[schemas.Key] != 0 || d.shown[schemas.Key].Form == schemas.AsJSON
+}
+
 // Searchable returns the record for a filter, to which a key that is a string has no quotes.
 func (d Decoded) Searchable() *kgo.Record {
-	// A key that names its schema by a GUID may be decoded without an id.
-	isDecoded := d.IDs[schemas.Key] != 0 || d.shown[schemas.Key].Form == schemas.AsJSON
-	if !isDecoded || d.Key[0] != '"' {
+	if !d.HasDecodedKey() || d.Key[0] != '"' {
 		return d.Record
 	}
 
