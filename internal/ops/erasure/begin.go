@@ -28,6 +28,8 @@ type Done struct {
 	Unordered []string
 	// Uncertain names a change that was sent without an answer, such as "a tombstone", or is empty.
 	Uncertain string
+	// LacksLateLetters says that CarryOut has given the orders, and has not covered the letters since the search.
+	LacksLateLetters bool
 }
 
 // Begin cancels the scheduled records, writes the tombstones, and gives the orders. After an error, Done says how far

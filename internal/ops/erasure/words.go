@@ -80,5 +80,9 @@ func (done Done) String() string {
 	default:
 		facts = append(facts, "no erasure is known to have begun")
 	}
+
+	if done.LacksLateLetters {
+		facts = append(facts, "dead letters that were written since the search are not covered")
+	}
 	return strings.Join(facts, "; ")
 }

@@ -265,22 +265,26 @@ func (o *eraseOptions) run(ctx context.Context, request erasure.Request, query *
 }
 
 func (o *eraseOptions) carryOut(ctx context.Context, eraser *erasure.Eraser, plan *erasure.Plan) error {
-	if err := plan.Begin(ctx); err != nil {
+	var planned int
+	waiting := waitNotes(o.app, "waiting for the leaders, to look for late dead letters")
+
+	err := plan.CarryOut(ctx, func(done erasure.Done, waitsFor string) {
+		if waitsFor != "" {
+			waiting(waitsFor)
+			return
+		}
+
+		planned = plan.Records()
+		if o.app.Format == "text" {
+			// An output that takes nothing must not keep the dead letters from their order. The last Print reports it.
+			_ = o.app.Write(fmt.Appendf(nil, "erasure %d has begun\n", done.Erasure))
+		}
+	})
+	if err != nil {
 		return explainErasure(ctx, o.app, err, plan.Done.String(), o.howToFinish(plan.Done))
 	}
 
 	number := plan.Done.Erasure
-	if o.app.Format == "text" {
-		// An output that takes nothing must not keep the dead letters from their order. The last Print reports it.
-		_ = o.app.Write(fmt.Appendf(nil, "erasure %d has begun\n", number))
-	}
-
-	planned := o.newOutput(plan)
-	if err := plan.FollowLetters(ctx, waitNotes(o.app, "waiting for the leaders, to look for late dead letters")); err != nil {
-		done := plan.Done.String() + "; dead letters that were written since the search are not covered"
-		return explainErasure(ctx, o.app, err, done, o.howToFinish(plan.Done))
-	}
-
 	out := o.newOutput(plan)
 	if o.wait {
 		status, err := lookUpStatus(ctx, o.app, eraser, number, true)
@@ -290,7 +294,7 @@ func (o *eraseOptions) carryOut(ctx context.Context, eraser *erasure.Eraser, pla
 		out.Status = &status
 	}
 
-	err := o.app.Print(out, func(w io.Writer) { out.writeOutcome(w, out.Records-planned.Records) })
+	err = o.app.Print(out, func(w io.Writer) { out.writeOutcome(w, out.Records-planned) })
 	if err != nil || out.Status == nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/internal/ops/erasure"
 )
@@ -56,7 +57,7 @@ func showEraseStatus(ctx context.Context, a *app.App, number uint64, wait bool) 
 		return app.Advise(err, seeErasures).Named("ERASURE_NOT_FOUND")
 	}
 	if err != nil {
-		return err
+		return client.Typed(err)
 	}
 
 	if err := a.Print(out, out.write); err != nil {
@@ -122,7 +123,7 @@ func listErasures(ctx context.Context, a *app.App) error {
 
 	all, err := eraser.List(ctx)
 	if err != nil {
-		return err
+		return client.Typed(err)
 	}
 
 	table := app.NewTable(">ERASURE", "TIME", ">KEY-FORMS", ">OFFSETS", "TOPICS")
