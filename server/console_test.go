@@ -68,11 +68,13 @@ func TestConsoleAndProxyHaveNoRightsOfTheirOwn(t *testing.T) {
 				t.Errorf("%s tells the topic's kind", path)
 			}
 		case path == "/ui/logout":
+		case path == "/ui/erasure":
+			caller.want(method, path+"?number=1", "", 404)
 		case path == "/ui/result":
 			caller.want(method, path+query, "", 404)
 		case strings.Contains(path, "/instances/"):
 			caller.want(method, path, body, 404, "40403")
-		case method == "GET" && slices.Contains(strings.Fields("/ui/ /ui/flow /ui/topics /ui/groups /ui/schemas /ui/search /ui/clients /ui/connect /ui/create-topic /topics /brokers /v3/clusters"), path):
+		case method == "GET" && slices.Contains(strings.Fields("/ui/ /ui/flow /ui/topics /ui/groups /ui/schemas /ui/search /ui/erasures /ui/clients /ui/connect /ui/create-topic /topics /brokers /v3/clusters"), path):
 			if text, _ := caller.want(method, path, "", 200); strings.Contains(text, "secret") {
 				t.Errorf("%s names the topic", path)
 			}

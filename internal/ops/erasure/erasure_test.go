@@ -480,3 +480,16 @@ func TestABrokerThatIsAwayIsNotClean(t *testing.T) {
 	f.finish(plan)
 	f.wantStored("t")
 }
+
+func TestAPlanStaysWithinMaxRecords(t *testing.T) {
+	f := start(t)
+	f.CreateTopic("t", 1)
+	f.eraser.MaxRecords = 2
+	f.Send("t", "secret", "secret", "other")
+	f.plan(f.byText("t", "secret"))
+
+	f.Send("t", "secret")
+	if _, err := f.eraser.Plan(f.ctx, f.byText("t", "secret")); !errors.As(err, new(*IncompleteError)) {
+		t.Errorf("the error is %v", err)
+	}
+}

@@ -68,13 +68,14 @@ type Config struct {
 // Console is an http.Handler.
 type Console struct {
 	*http.ServeMux
-	config  Config
-	mover   mover
-	samples samples
-	tickets *tickets
-	results *results
-	drafts  *drafts
-	reports *connectorstatus.Cache
+	config   Config
+	mover    mover
+	samples  samples
+	tickets  *tickets
+	results  *results
+	drafts   *drafts
+	reports  *connectorstatus.Cache
+	erasures *erasureJobs
 	// redriving lets one redrive hold letters in memory at a time. It also has a second redrive
 	// of the same letters wait for the first, whose lock would reject it.
 	redriving chan struct{}
@@ -102,6 +103,8 @@ func routes() []route {
 		{"GET export", "Topics", export},
 		{"GET tail", "Topics", tail},
 		{"GET search", "Search", searchPage},
+		{"GET erasures", "Search", erasuresPage},
+		{"GET erasure", "Search", erasurePage},
 		{"GET schemas", "Schemas", schemasPage},
 		{"GET schema", "Schemas", schemaPage},
 		{"GET groups", "Groups", groupsPage},
@@ -127,6 +130,7 @@ func routes() []route {
 		"Topics": {"create-topic": createTopic, "delete-topic": deleteTopic, "add-partitions": addPartitions, "set-config": setConfig,
 			"produce": produce, "upload": upload, "send-again": sendAgain, "cancel-scheduled": cancelScheduled},
 		"Groups":  {"reset-group": resetGroup, "delete-group": deleteGroup, "redrive": redriveGroup, "edit-letter": editLetter},
+		"Search":  {"erase": erase},
 		"Schemas": {"register-schema": registerSchema, "set-compatibility": setCompatibility, "delete-schema": deleteSchema},
 		"Brokers": {"move": move, "balance": balance, "cancel-moves": cancelMoves, "drain": drain, "undrain": undrain, "decommission": decommission},
 		"Access": {"create-user": createUser, "reset-password": resetPassword, "delete-user": deleteUser, "member-of": setMemberOf,
@@ -155,6 +159,7 @@ func New(config Config) *Console {
 	c.tickets = newTickets(config.Relay)
 	c.results = newResults(config.Relay)
 	c.drafts = newDrafts(config.Relay)
+	c.erasures = newErasureJobs(config.Relay)
 
 	for _, r := range routes() {
 		c.handle(web.Browser, r)

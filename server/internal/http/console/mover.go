@@ -104,5 +104,8 @@ func (m *mover) stop() {
 	}
 }
 
-// Wait returns when the console's job has ended. The broker must have begun to stop.
-func (c *Console) Wait() { c.mover.stop() }
+// Wait returns when the console's jobs have ended. The broker must have begun to stop.
+func (c *Console) Wait() {
+	c.mover.stop()
+	c.erasures.wait()
+}

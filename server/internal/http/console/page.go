@@ -43,6 +43,7 @@ type page struct {
 	tickets       *tickets
 	results       *results
 	drafts        *drafts
+	erasures      *erasureJobs
 	reports       *connectorstatus.Cache
 	redriving     chan struct{}
 	ctx           context.Context
@@ -64,6 +65,7 @@ func (c *Console) newPage(ctx context.Context, call *web.Call, section string) *
 	p := &page{Call: call, Section: section, config: &c.config, mover: &c.mover, samples: &c.samples, redriving: c.redriving,
 		reports: c.reports, ctx: ctx, view: c.config.Cluster.View(), query: call.R.URL.Query(), status: http.StatusOK}
 	p.tickets, p.results, p.drafts = c.tickets, c.results, c.drafts
+	p.erasures = c.erasures
 	p.connectors = sync.OnceValues(p.readConnectors)
 	p.countedSpans = map[string]map[int32]deadletter.Span{}
 	return p

@@ -34,6 +34,7 @@ type matches struct {
 
 func searchPage(p *page) error {
 	p.Title, p.Subtitle = "Search", "Follow a key, a text or a trace across topics. All conditions must hold."
+	p.Buttons = []link{{Text: "Erasures", Href: "erasures"}}
 	p.add(p.queryForm("Search",
 		field{Name: "key", Label: "Whole key", Kind: "search", Placeholder: "Such as o-7"},
 		field{Name: "text", Label: "Exact text", Kind: "search", Placeholder: "In a key, value or header"},
@@ -70,6 +71,7 @@ func searchPage(p *page) error {
 		return err
 	}
 
+	p.Buttons = append(p.Buttons, p.eraseLink())
 	p.addOmissions(&s.Report, notice{Tone: warn, Title: "This search is incomplete",
 		Text: "The topics below may have more matches. Search fewer topics or a shorter time, export the matches, which reads for longer, or run the command at the end of this page."})
 	p.addMatches(s)
