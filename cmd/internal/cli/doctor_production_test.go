@@ -68,7 +68,7 @@ func TestDoctorProductionFollowsItsAdvice(t *testing.T) {
 
 	// The items that depend on this machine are skipped too.
 	const skip = "health,replicas,racks,membership,durability,archive,encryption,disk,limits,clocks,versions,security,http,clients"
-	wantOutcome(t, on("doctor --production --skip "+skip), app.ExitOK, "racks       skipped", "3 ok, 14 skipped, 3 by hand")
+	wantOutcome(t, on("doctor --production --skip "+skip), app.ExitOK, "racks       skipped", "4 ok, 14 skipped, 3 by hand")
 	wantOutcome(t, on("doctor"), app.ExitOK, "0 failures")
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/clitest"
+	"github.com/millrace/millrace/cmd/internal/doctor"
 	"github.com/millrace/millrace/internal/testing/testbroker"
 	"github.com/millrace/millrace/server"
 )
@@ -109,6 +110,12 @@ func TestEraseRemovesAKeyFromTheDisk(t *testing.T) {
 
 	check(t, os.MkdirAll(filepath.Join(e.dir, "quarantine", "old"), 0o700))
 	e.want("", "erase status 1 --wait", app.ExitError, "leftover", filepath.Join("quarantine", "old"))
+
+	e.want("", "security status", 0, "ERASURES   not finished: erasure 1 (remove", "segment files are not encrypted")
+	wantItem(t, e.want("", "doctor --production --format json", app.ExitError), "erasures", doctor.ToDo, "erase status 1")
+
+	check(t, os.Remove(filepath.Join(e.dir, "quarantine", "old")))
+	e.want("", "security status", 0, "ERASURES   finished: 1 erasure")
 }
 
 func TestEraseFindsAKeyWithASchema(t *testing.T) {

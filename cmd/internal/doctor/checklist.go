@@ -3,6 +3,7 @@ package doctor
 import (
 	"slices"
 
+	"github.com/millrace/millrace/internal/ops/erasure"
 	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
@@ -24,6 +25,7 @@ const (
 	itemDurability = "durability"
 	itemArchive    = "archive"
 	itemEncryption = "encryption"
+	itemErasures   = "erasures"
 	itemRetention  = "retention"
 	itemSecurity   = "security"
 	itemHTTP       = "http"
@@ -50,7 +52,8 @@ var items = []Item{
 	{Name: itemMembership, Goal: "a broker on an empty disk would join no other cluster"},
 	{Name: itemDurability, Goal: "every topic syncs a record before it is acknowledged"},
 	{Name: itemArchive, Goal: "the archive is up to date, and no topic is left out"},
-	{Name: itemEncryption, Goal: "the whole archive is encrypted"},
+	{Name: itemEncryption, Goal: "the whole archive is encrypted, with the tiered records"},
+	{Name: itemErasures, Goal: "the erasures that you may see are finished, and have no leftovers"},
 	{Name: areaDisk, Goal: "each broker has free space, on a file system that lasts"},
 	{Name: itemRetention, Goal: "the topics that expire have size limits that fit on the disks"},
 	{Name: areaLimits, Goal: "memory, open files and counts have room"},
@@ -60,7 +63,7 @@ var items = []Item{
 	{Name: itemHTTP, Goal: "other machines get no data over HTTP without TLS and a login"},
 	{Name: itemClients, Goal: "no client of the last hour has a finding"},
 	{Name: itemMetrics, Goal: "each broker's metrics were read in the last five minutes"},
-	{Name: "volumes", Status: ByHand, Goal: "encrypt the brokers' volumes, and give each backup --key-file"},
+	{Name: "volumes", Status: ByHand, Goal: "segment files are not encrypted, so encrypt the volumes; give each backup --key-file"},
 	{Name: "alerts", Status: ByHand, Goal: "stop a broker, and see that an alert reaches somebody"},
 	{Name: "restore", Status: ByHand, Goal: "restore the archive into a new cluster on other machines"},
 }
@@ -106,6 +109,8 @@ type Production struct {
 	// not known.
 	Topics    []Topic
 	TopicsErr error
+	// Erasures are those that the user may see.
+	Erasures erasure.Overview
 	// NextSecurityStep returns the next step of "millrace security status", or "" if there is none.
 	NextSecurityStep func(map[int32]*tags.BrokerStatus) string
 	// Skip names the items that the user has decided against.

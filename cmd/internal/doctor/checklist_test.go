@@ -162,6 +162,7 @@ func TestChecklistIsNeverOKForWhatItCouldNotCheck(t *testing.T) {
 		"hidden topic":    {func(s *site) { s.Topics = nil }, ofTopics, "may not read the settings of 1 topic"},
 		"hidden settings": {func(s *site) { s.Topics[0].Settings = nil }, ofTopics, "may not read the settings of 1 topic"},
 		"no listing":      {func(s *site) { s.TopicsErr = errors.New("timed out") }, ofTopics, "not known: timed out"},
+		"no erasures":     {func(s *site) { s.Erasures.Problem = "no quorum" }, notChecked("erasures"), "unknown: no quorum"},
 		"no health":       {func(s *site) { s.margin = tags.Margin{} }, notChecked("replicas", "racks"), "did not tell its health"},
 		"no volume":       {func(s *site) { s.broker(2).volumes[0].total = -1 }, notChecked("disk", "retention"), "size of its volume"},
 		"dev":             {func(s *site) { s.broker(2).status.Setup.CustomFiles = true }, notChecked("disk", "durability"), "may skip syncs"},

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/millrace/millrace/internal/ops/erasure"
 	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
@@ -87,6 +88,7 @@ func (s *survey) checkProduction(health Health, p Production) []Check {
 		all.gaps(itemMembership),
 		checkHasArchive(all),
 		all.each(itemEncryption, checkEncryption),
+		[]Check{checkErasures(p.Erasures)},
 		checkNextSecurityStep(all, p.NextSecurityStep),
 		all.each(itemSecurity, checkACLDefault),
 		all.each(areaDisk, checkBrokerFileSystem),
@@ -168,6 +170,18 @@ func checkEncryption(s *tags.BrokerStatus) Check {
 		return c.is(Warning, "the archive is %s", s.Archive.Encryption).hint("see: millrace archive status")
 	}
 	return c.is(OK, "the archive is %s", s.Archive.Encryption)
+}
+
+// checkErasures demands that no erasure has work left, or leftovers. What expires by itself needs nobody.
+func checkErasures(erasures erasure.Overview) Check {
+	c := newCheck(itemErasures, "status")
+	switch {
+	case len(erasures.Unfinished) > 0:
+		return c.is(Warning, "%s", erasures).hint("see: millrace erase status %d", slices.Max(erasures.Unfinished))
+	case erasures.Problem != "":
+		return c.is(NotChecked, "%s", erasures)
+	}
+	return c.is(OK, "%s", erasures)
 }
 
 // checkNextSecurityStep passes on what "millrace security status" advises, which needs all brokers.

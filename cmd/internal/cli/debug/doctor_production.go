@@ -51,8 +51,10 @@ func (o *doctorOptions) checklist(ctx context.Context, report doctor.Report) doc
 	ctx, cancel := context.WithTimeout(ops.Optional(ctx), o.app.Timeout)
 	defer cancel()
 
+	facts.Erasures.Problem = "the cluster could not be asked"
 	err := requestVia(ctx, o.app, report.Route, func(ctx context.Context, c *client.Client) (err error) {
 		facts.Topics, err = readTopics(ctx, c)
+		facts.Erasures = probe.Erasures(ctx, c)
 		return err
 	})
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
 	"github.com/millrace/millrace/cmd/internal/cli/app/probe"
+	"github.com/millrace/millrace/internal/ops/erasure"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -32,6 +33,8 @@ func newSecurityStatusCmd(a *app.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
+
+				out.Erasures = probe.Erasures(ctx, c)
 				return a.Print(out, out.write)
 			})
 		},
@@ -39,7 +42,10 @@ func newSecurityStatusCmd(a *app.App) *cobra.Command {
 }
 
 // securityOutput is the JSON of security status.
-type securityOutput struct{ probe.Security }
+type securityOutput struct {
+	probe.Security
+	Erasures erasure.Overview `json:"erasures"`
+}
 
 // askSecurity asks every broker. It needs no metadata quorum.
 func askSecurity(ctx context.Context, c *client.Client) (securityOutput, error) {
@@ -51,7 +57,7 @@ func askSecurity(ctx context.Context, c *client.Client) (securityOutput, error) 
 }
 
 func summarizeSecurity(reports map[int32]*tags.BrokerStatus) securityOutput {
-	return securityOutput{probe.SummarizeSecurity(reports)}
+	return securityOutput{Security: probe.SummarizeSecurity(reports)}
 }
 
 func (s securityOutput) write(w io.Writer) {
@@ -59,6 +65,7 @@ func (s securityOutput) write(w io.Writer) {
 		fmt.Fprintf(w, "BROKERS    %s\nCLIENTS    %s\nACLS       %s\n", s.describeRPC(), s.describeClients(), s.describeAuthorizer())
 		fmt.Fprintf(w, "AUDIT      %s\n", s.describeAudit())
 		fmt.Fprintf(w, "ARCHIVE    %s\nDISKS      %s\n", s.describeArchive(), disksUnknown)
+		fmt.Fprintf(w, "ERASURES   %s\n", app.Escape(s.Erasures.String()))
 	}
 	fmt.Fprintf(w, "NEXT-STEP  %s\n\n", s.NextStep)
 	s.writeBrokers(w)
@@ -131,7 +138,7 @@ func (s securityOutput) describeAuthorizer() string {
 	return "off: every client may read, write and delete everything"
 }
 
-const disksUnknown = "unknown: brokers write records in the clear, and cannot tell whether their volumes are encrypted"
+const disksUnknown = "unknown: segment files are not encrypted, so encrypt the volumes; brokers cannot tell whether you have"
 
 func (s securityOutput) describeArchive() string {
 	const backups = "; backups are encrypted only with --key-file"
@@ -141,9 +148,9 @@ func (s securityOutput) describeArchive() string {
 	case a.Point == 0:
 		return "no point yet" + backups
 	case a.Encryption.Key == "":
-		return "open: not encrypted without --archive-key-file on all brokers" + backups
+		return "open: neither it nor tiered records are encrypted without --archive-key-file on all brokers" + backups
 	}
-	return s.Archive.Encryption.String() + backups
+	return s.Archive.Encryption.String() + "; the same holds for tiered records" + backups
 }
 
 func (s securityOutput) describeAudit() string {
