@@ -25,6 +25,8 @@ type Erasure struct {
 
 	// Offsets are those of chosen records, in ascending order.
 	Offsets []segment.Offset
+	// HasTime reports whether a timestamp is that of the record which Offsets has at an index. It may be nil.
+	HasTime func(index int, timestamp int64) bool
 	// HasKey reports whether the records with a key are chosen. It may be nil.
 	HasKey func(key []byte) bool
 }
@@ -35,8 +37,11 @@ func (e Erasure) chooses(batch segment.Header, r segment.Record) bool {
 		return false
 	}
 
-	_, isListed := slices.BinarySearch(e.Offsets, r.Offset)
-	return isListed || e.HasKey != nil && r.Key != nil && e.HasKey(r.Key)
+	at, isListed := slices.BinarySearch(e.Offsets, r.Offset)
+	if isListed && (e.HasTime == nil || e.HasTime(at, r.Timestamp)) {
+		return true
+	}
+	return e.HasKey != nil && r.Key != nil && e.HasKey(r.Key)
 }
 
 // reaches reports whether the order may choose a record with an offset from base to before next.
@@ -47,6 +52,25 @@ func (e Erasure) reaches(base, next segment.Offset) bool {
 
 	first, _ := slices.BinarySearch(e.Offsets, base)
 	return e.HasKey != nil || first < len(e.Offsets) && e.Offsets[first] < next
+}
+
+// Erasures are some orders for one log.
+type Erasures []Erasure
+
+// Reach reports whether an order may choose a record with an offset from base to before next.
+func (orders Erasures) Reach(base, next segment.Offset) bool {
+	return slices.ContainsFunc(orders, func(e Erasure) bool { return e.reaches(base, next) })
+}
+
+// Filter returns a batch without its chosen records, and how many are left.
+func (orders Erasures) Filter(h segment.Header, frame []byte) (_ []byte, kept int, _ error) {
+	if h.Attributes.Control() || !orders.Reach(h.BaseOffset, h.NextOffset()) {
+		return frame, int(h.NumRecords), nil
+	}
+
+	return segment.Filter(frame, func(r segment.Record) bool {
+		return !slices.ContainsFunc(orders, func(e Erasure) bool { return e.chooses(h, r) })
+	})
 }
 
 // ErasureWait is what a log waits for before it can carry out an order.
@@ -163,7 +187,7 @@ func (l *Log) Erase(orders []Erasure, with Cleaning) error {
 // erasurePass reads the segments that some orders reach, and rewrites those that lose a record.
 type erasurePass struct {
 	*cleanerPass
-	orders   []Erasure
+	orders   Erasures
 	segments []*logSegment
 }
 
@@ -184,8 +208,7 @@ func (l *Log) planErasure(orders []Erasure, with Cleaning) *erasurePass {
 	}
 
 	for _, s := range l.segments {
-		next := l.boundsLocked(s).next
-		if slices.ContainsFunc(pass.orders, func(e Erasure) bool { return e.reaches(s.base, next) }) {
+		if pass.orders.Reach(s.base, l.boundsLocked(s).next) {
 			pass.segments = append(pass.segments, s)
 		}
 	}
@@ -216,23 +239,11 @@ func (p *erasurePass) findLoss(s *logSegment) error {
 	}
 
 	return p.read(s, func(h segment.Header, frame []byte) error {
-		_, kept, err := p.filter(h, frame)
+		_, kept, err := p.orders.Filter(h, frame)
 		if err == nil && kept < int(h.NumRecords) {
 			return errLoses
 		}
 		return err
-	})
-}
-
-// filter returns a batch without its chosen records, and how many are left.
-func (p *erasurePass) filter(h segment.Header, frame []byte) (_ []byte, kept int, _ error) {
-	isReached := func(e Erasure) bool { return e.reaches(h.BaseOffset, h.NextOffset()) }
-	if h.Attributes.Control() || !slices.ContainsFunc(p.orders, isReached) {
-		return frame, int(h.NumRecords), nil
-	}
-
-	return segment.Filter(frame, func(r segment.Record) bool {
-		return !slices.ContainsFunc(p.orders, func(e Erasure) bool { return e.chooses(h, r) })
 	})
 }
 
@@ -245,7 +256,7 @@ func (p *erasurePass) rewrite(old *logSegment) error {
 	s := &segmentCleaner{cleanerPass: p.cleanerPass}
 	copyAll := func() error {
 		return p.read(old, func(h segment.Header, frame []byte) error {
-			left, _, err := p.filter(h, frame)
+			left, _, err := p.orders.Filter(h, frame)
 			if err != nil {
 				return err
 			}

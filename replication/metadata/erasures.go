@@ -6,6 +6,8 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/millrace/millrace/internal/protocol/tags"
+	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -23,8 +25,8 @@ type erasures struct {
 
 // OrderErasure has the replicas of some partitions remove chosen records. Snapshots have each order, in the same layout.
 //
-//	u64 id | u64 erasure | i64 time | 16 salt | keys (16 each) | topics (16 id, u32 length, name,
-//	partitions (i32 partition, i64 end, u64 term, offsets (i64 each)))
+//	u64 id | u64 erasure | i64 time | u64 repeats | 16 salt | keys (16 each) | topics (16 id, 16 origin, u32 length, name,
+//	partitions (i32 partition, i64 end, u64 term, i64 source's end, offsets (i64 each), stamps (u32 each)))
 type OrderErasure struct {
 	// ID is random, and not 0. A replica stores that of its last order: a number would be given again
 	// after a recovery of the metadata.
@@ -33,6 +35,8 @@ type OrderErasure struct {
 	Erasure uint64
 	// Time is when it was ordered, in Unix milliseconds.
 	Time int64
+	// Repeats is the id of the order in another cluster that a mirror has given anew, or 0.
+	Repeats uint64
 
 	// Keys are the hashes of the chosen keys, with Salt. They hold for all the Topics.
 	Salt [16]byte
@@ -44,24 +48,28 @@ type OrderErasure struct {
 // ErasedTopic is one topic's part of an order.
 type ErasedTopic struct {
 	ID segment.TopicID
+	// Origin is the topic to which the records were first written. By it a restore finds the orders of other copies.
+	Origin segment.TopicID
 	// Name outlasts the topic.
 	Name string
 	// Partitions are in ascending order.
 	Partitions []ErasedPartition
 }
 
-// ErasedPartition is one partition's part of an order. Its fields are those of log.Erasure.
+// ErasedPartition is one partition's part of an order. Its fields are those of tags.ErasurePartition.
 type ErasedPartition struct {
 	Partition int32
 	End       segment.Offset
 	Term      segment.Term
 	Offsets   []segment.Offset
+	Stamps    []uint16
+	SourceEnd segment.Offset
 }
 
 const (
-	orderErasureSize    = 8 + 8 + 8 + 16 + 4 + 4
-	erasedTopicSize     = 16 + 4 + 4
-	erasedPartitionSize = 4 + 8 + 8 + 4
+	orderErasureSize    = 8 + 8 + 8 + 8 + 16 + 4 + 4
+	erasedTopicSize     = 16 + 16 + 4 + 4
+	erasedPartitionSize = 4 + 8 + 8 + 8 + 4 + 4
 )
 
 func (*OrderErasure) number() number { return numberOrderErasure }
@@ -70,6 +78,7 @@ func (o *OrderErasure) fields(c *coder) {
 	code64(c, &o.ID)
 	code64(c, &o.Erasure)
 	code64(c, &o.Time)
+	code64(c, &o.Repeats)
 	c.fixed(o.Salt[:])
 	list(c, &o.Keys, 16, func(c *coder, key *[16]byte) { c.fixed(key[:]) })
 	list(c, &o.Topics, erasedTopicSize, codeErasedTopic)
@@ -77,13 +86,25 @@ func (o *OrderErasure) fields(c *coder) {
 
 func codeErasedTopic(c *coder, t *ErasedTopic) {
 	c.fixed(t.ID[:])
+	c.fixed(t.Origin[:])
 	c.text(&t.Name)
 	list(c, &t.Partitions, erasedPartitionSize, func(c *coder, p *ErasedPartition) {
 		code32(c, &p.Partition)
 		code64(c, &p.End)
 		code64(c, &p.Term)
+		code64(c, &p.SourceEnd)
 		list(c, &p.Offsets, 8, code64[segment.Offset])
+		list(c, &p.Stamps, 4, codeStamp)
 	})
+}
+
+// codeStamp writes to a stamp only if it decodes another, since readers share the orders that a snapshot encodes.
+func codeStamp(c *coder, stamp *uint16) {
+	wide := uint32(*stamp)
+	code32(c, &wide)
+	if uint16(wide) != *stamp {
+		*stamp = uint16(wide)
+	}
 }
 
 func (o *OrderErasure) apply(d *draft) Result {
@@ -140,7 +161,10 @@ func (t ErasedTopic) fits(topic *Topic) bool {
 		if p.Partition <= previous || int(p.Partition) >= len(topic.Partitions) || p.End < 0 || !slices.IsSorted(p.Offsets) {
 			return false
 		}
-		if n := len(p.Offsets); n > 0 && (p.Offsets[0] < 0 || p.Offsets[n-1] >= p.End) {
+		if n := len(p.Offsets); n > 0 && (p.Offsets[0] < 0 || p.Offsets[n-1] >= max(p.End, p.SourceEnd)) {
+			return false
+		}
+		if len(p.Stamps) > 0 && len(p.Stamps) != len(p.Offsets) {
 			return false
 		}
 		previous = p.Partition
@@ -184,6 +208,15 @@ func (o *OrderErasure) Part(topic segment.TopicID, partition int32) (ErasedParti
 	}
 	return ErasedPartition{}, false
 }
+
+// Bounds returns the order for a partition's log, without its keys.
+func (o *OrderErasure) Bounds(topic segment.TopicID, partition int32) log.Erasure {
+	part, _ := o.Part(topic, partition)
+	return log.Erasure{ID: o.ID, End: part.End, Term: part.Term, Offsets: part.Offsets, HasTime: tags.ErasureStampMatcher(part.Stamps)}
+}
+
+// KeyMatcher returns log.Erasure.HasKey for the order. It is safe for concurrent use.
+func (o *OrderErasure) KeyMatcher() func([]byte) bool { return tags.ErasureKeyMatcher(o.Salt, o.Keys) }
 
 // HasOrders reports whether an erasure was ever ordered.
 func (v *View) HasOrders() bool { return tableSize(v.erasures.orders) > 0 }

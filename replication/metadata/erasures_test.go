@@ -10,7 +10,7 @@ import (
 
 // orderFor returns an order for the first partition of a topic.
 func orderFor(topic *Topic, id uint64, offsets ...segment.Offset) *OrderErasure {
-	return &OrderErasure{ID: id, Topics: []ErasedTopic{{topic.ID, topic.Name, []ErasedPartition{{End: 10, Term: 1, Offsets: offsets}}}}}
+	return &OrderErasure{ID: id, Topics: []ErasedTopic{{ID: topic.ID, Name: topic.Name, Partitions: []ErasedPartition{{End: 10, Term: 1, Offsets: offsets}}}}}
 }
 
 func TestTheListOfErasures(t *testing.T) {

@@ -2,6 +2,7 @@ package tags
 
 import (
 	"crypto/sha256"
+	"sync"
 	"time"
 )
 
@@ -23,6 +24,8 @@ type ErasureRequest struct {
 	Read *ErasureRead `json:"read,omitempty"`
 	// Status asks one broker how far it has come with the erasure of this number.
 	Status uint64 `json:"status,omitempty"`
+	// OnlyReadable limits Status to the replicas of the topics that the caller may read. Otherwise it needs Read on all.
+	OnlyReadable bool `json:"only_readable,omitempty"`
 }
 
 // ErasureRead asks for one page of whole orders. It needs only Read on their topics.
@@ -30,6 +33,10 @@ type ErasureRead struct {
 	// Topics are ids, also of deleted topics. The call fails if the caller may not read one of them. Without any, it is
 	// about all topics that the caller may read.
 	Topics [][16]byte `json:"topics,omitempty"`
+	// WithCopies adds the topics whose Origin is one of Topics.
+	WithCopies bool `json:"with_copies,omitempty"`
+	// Whole has a call without Topics fail if the caller may not read a topic of some order.
+	Whole bool `json:"whole,omitempty"`
 	// After is the id of the order after which the page begins. If no order has that id, it begins with the first.
 	After uint64 `json:"after,omitempty"`
 }
@@ -49,8 +56,10 @@ type ErasureOrder struct {
 	ID uint64 `json:"id"`
 	// Erasure is the number of the erasure that the order adds to, or 0 for a new one.
 	Erasure uint64 `json:"erasure,omitempty"`
-	// Time is when the order was given. Only the answer to Read has it.
+	// Time is when the order was given. A request has it only with Repeats, and then it is that of the source's order.
 	Time time.Time `json:"time,omitzero"`
+	// Repeats is the id of the order in another cluster that a mirror gives anew for its copies, or 0.
+	Repeats uint64 `json:"repeats,omitempty"`
 	// Salt is random. Keys has the [ErasureKeyHash] of each chosen key, one after the other.
 	Salt   [16]byte       `json:"salt"`
 	Keys   []byte         `json:"keys,omitempty"`
@@ -62,6 +71,8 @@ type ErasureTopic struct {
 	ID [16]byte `json:"id"`
 	// Name is only in the answer to Read.
 	Name string `json:"name,omitempty"`
+	// Origin is the id of the topic to which the records were first written. It too is only in the answer to Read.
+	Origin [16]byte `json:"origin,omitzero"`
 	// Partitions are in ascending order.
 	Partitions []ErasurePartition `json:"partitions"`
 }
@@ -74,6 +85,50 @@ type ErasurePartition struct {
 	Term int32 `json:"term"`
 	// Offsets are those of chosen records, in ascending order.
 	Offsets []int64 `json:"offsets,omitempty"`
+	// Stamps is empty, or has the [ErasureStamp] of each offset's record. A record with another is not chosen.
+	Stamps []uint16 `json:"stamps,omitempty"`
+	// SourceEnd is 0, or the End of a mirror's source while the copy is shorter. Offsets may reach that far.
+	SourceEnd int64 `json:"source_end,omitempty"`
+}
+
+// ErasureStamp returns what an order has of a record's timestamp. It tells the record from another at the same offset,
+// in a copy that has gone its own way.
+func ErasureStamp(timestamp int64) uint16 {
+	// With a prime, timestamps in whole seconds or days still get all values.
+	return uint16(uint64(timestamp) % 65521)
+}
+
+// ErasureStampMatcher returns a function that reports whether a timestamp has the stamp at an index, or nil without stamps.
+func ErasureStampMatcher(stamps []uint16) func(index int, timestamp int64) bool {
+	if len(stamps) == 0 {
+		return nil
+	}
+	return func(index int, timestamp int64) bool { return stamps[index] == ErasureStamp(timestamp) }
+}
+
+// ErasureKeyMatcher returns a function that reports whether a key has one of the hashes, or nil without hashes.
+func ErasureKeyMatcher(salt [16]byte, hashes [][16]byte) func(key []byte) bool {
+	if len(hashes) == 0 {
+		return nil
+	}
+
+	// A caller that never meets a record needs no map.
+	set := sync.OnceValue(func() map[[16]byte]bool {
+		all := make(map[[16]byte]bool, len(hashes))
+		for _, hash := range hashes {
+			all[hash] = true
+		}
+		return all
+	})
+	return func(key []byte) bool { return set()[ErasureKeyHash(salt, key)] }
+}
+
+// Hashes returns those of Keys. It leaves out a last one that is not whole.
+func (o ErasureOrder) Hashes() (hashes [][16]byte) {
+	for rest := o.Keys; len(rest) >= 16; rest = rest[16:] {
+		hashes = append(hashes, [16]byte(rest))
+	}
+	return hashes
 }
 
 // ErasureKeyHash returns what an order has of a key.
@@ -122,6 +177,10 @@ type ErasureRolled struct {
 
 // ErasureListed describes an order.
 type ErasureListed struct {
+	ID uint64 `json:"id"`
+	// TopicIDs are those of Topics, in their order.
+	TopicIDs [][16]byte `json:"topic_ids"`
+
 	Erasure uint64    `json:"erasure"`
 	Time    time.Time `json:"time"`
 	Topics  []string  `json:"topics"`

@@ -70,7 +70,8 @@ func offsetOrders(topics []*topic) []*order {
 			// With the records' own term, others that get their offsets after a forced recovery are spared.
 			offsets, term := p.unordered()
 			if len(offsets) > 0 {
-				partitions = append(partitions, tags.ErasurePartition{Partition: int32(i), End: slices.Max(offsets) + 1, Term: term, Offsets: offsets})
+				part := tags.ErasurePartition{Partition: int32(i), End: slices.Max(offsets) + 1, Term: term, Offsets: offsets, Stamps: p.stampsOf(offsets)}
+				partitions = append(partitions, part)
 			}
 		}
 
@@ -83,6 +84,14 @@ func offsetOrders(topics []*topic) []*order {
 		return nil
 	}
 	return []*order{o}
+}
+
+// stampsOf returns the stamps of the chosen records at some offsets.
+func (p *partition) stampsOf(offsets []int64) (stamps []uint16) {
+	for _, offset := range offsets {
+		stamps = append(stamps, tags.ErasureStamp(p.records[offset].timestamp))
+	}
+	return stamps
 }
 
 // rollsFor returns a roll for each partition of some orders.

@@ -89,8 +89,8 @@ func (s Selection) Matches(topic string) bool {
 	return len(s.Topics) == 0 || s.Topics.Match(topic)
 }
 
-// MirrorGroupPrefix and a target's cluster ID make the group in which a mirror has its position on the source.
-const MirrorGroupPrefix = "millrace-mirror."
+// MirrorGroupPrefix begins the name of the group in which a mirror has its position on the source.
+const MirrorGroupPrefix = protocol.MirrorGroupPrefix
 
 // SelectsGroup reports whether a group's offsets are to be copied.
 func (s Selection) SelectsGroup(name string) bool {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
@@ -167,8 +166,7 @@ func (e *Eraser) remember(job *erasureJob) {
 
 // boundsOf returns an order for a replica, without its keys.
 func boundsOf(order *metadata.OrderErasure, p *replica.Replica) log.Erasure {
-	part, _ := order.Part(p.ID().Topic, p.ID().Partition)
-	return log.Erasure{ID: order.ID, End: part.End, Term: part.Term, Offsets: part.Offsets}
+	return order.Bounds(p.ID().Topic, p.ID().Partition)
 }
 
 // prepare helps a job's orders on, and leaves it only those that need not wait. It reports whether there are any.
@@ -228,7 +226,7 @@ func (e *Eraser) erase(ctx context.Context, job *erasureJob, mark journal.Mark) 
 	var end segment.Offset
 	for _, order := range job.orders {
 		erasure := boundsOf(order, p)
-		erasure.HasKey = keyMatcher(order)
+		erasure.HasKey = order.KeyMatcher()
 		orders = append(orders, erasure)
 		end = max(end, min(erasure.End, job.log.HighWatermark()))
 	}
@@ -256,21 +254,4 @@ func (e *Eraser) erase(ctx context.Context, job *erasureJob, mark journal.Mark) 
 		job.failedAt = c.clock.Elapsed()
 		e.config.Logger.Warn("could not erase records from a log", "topic", p.Topic(), "partition", p.ID().Partition, "again_in", erasureBackoff, "err", err)
 	}
-}
-
-// keyMatcher returns log.Erasure.HasKey for an order.
-func keyMatcher(order *metadata.OrderErasure) func([]byte) bool {
-	if len(order.Keys) == 0 {
-		return nil
-	}
-
-	// A job that ends at once, since its log is being compacted, needs no map.
-	hashes := sync.OnceValue(func() map[[16]byte]bool {
-		all := make(map[[16]byte]bool, len(order.Keys))
-		for _, hash := range order.Keys {
-			all[hash] = true
-		}
-		return all
-	})
-	return func(key []byte) bool { return hashes()[tags.ErasureKeyHash(order.Salt, key)] }
 }

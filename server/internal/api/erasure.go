@@ -101,6 +101,8 @@ func (h *erasureHandler) answer(ctx context.Context, r *request, content []byte)
 		answer.Orders = listOrders(r, view)
 	case call.Read != nil:
 		answer.Page, failure = readOrders(r, view, *call.Read)
+	case call.Status > 0 && call.OnlyReadable:
+		answer.Status, failure = h.readableStatus(r, view, call.Status)
 	case call.Status > 0:
 		answer.Status, failure = h.status(r, view, call.Status)
 	default:
@@ -158,6 +160,9 @@ func (h *erasureHandler) erasable(r *request, view *metadata.View, id segment.To
 	if failure := r.client.caller.EraseFrom(topic); failure != nil {
 		return nil, failure
 	}
+	if rules.IsBeingRestored(topic.Configs) {
+		return nil, apierror.New(kerr.PolicyViolation, "the restore of "+topic.Name+" is unfinished, and may bring more of the records; finish it first")
+	}
 
 	switch {
 	case topic.Internal:
@@ -214,10 +219,13 @@ func (h *erasureHandler) order(ctx context.Context, r *request, view *metadata.V
 	}
 
 	order := &metadata.OrderErasure{ID: asked.ID, Erasure: asked.Erasure, Time: time.Now().UnixMilli(), Salt: asked.Salt}
-	for hash := range slices.Chunk(asked.Keys, hashBytes) {
-		order.Keys = append(order.Keys, [hashBytes]byte(hash))
+	order.Keys = asked.Hashes()
+	order.Repeats = asked.Repeats
+	if asked.Repeats != 0 && !asked.Time.IsZero() {
+		order.Time = min(order.Time, asked.Time.UnixMilli())
 	}
 
+	guarded := guardedOrigins(r, view)
 	for _, t := range asked.Topics {
 		topic, failure := h.erasable(r, view, t.ID)
 		if failure != nil {
@@ -228,6 +236,11 @@ func (h *erasureHandler) order(ctx context.Context, r *request, view *metadata.V
 		if failure != nil {
 			return 0, failure
 		}
+
+		part.Origin = protocol.OriginID(topic.Configs, topic.ID)
+		if guarded[part.Origin] {
+			part.Origin = topic.ID
+		}
 		order.Topics = append(order.Topics, part)
 	}
 
@@ -237,6 +250,18 @@ func (h *erasureHandler) order(ctx context.Context, r *request, view *metadata.V
 
 	stored, _ := h.meta.View().Order(order.ID)
 	return stored.Erasure, nil
+}
+
+// guardedOrigins returns the origins of the topics from which the caller may not erase. The caller's orders must not
+// name those, since a restore of such a topic would then leave records out. Anybody can create a copy of any origin.
+func guardedOrigins(r *request, view *metadata.View) map[segment.TopicID]bool {
+	guarded := map[segment.TopicID]bool{}
+	for topic := range view.Topics() {
+		if !r.client.caller.MayEraseFrom(topic) {
+			guarded[protocol.OriginID(topic.Configs, topic.ID)] = true
+		}
+	}
+	return guarded
 }
 
 // erasedTopic returns a topic's part of an order.
@@ -250,6 +275,8 @@ func (h *erasureHandler) erasedTopic(topic *metadata.Topic, partitions []tags.Er
 		}
 
 		erased := metadata.ErasedPartition{Partition: p.Partition, End: segment.Offset(p.End), Term: segment.Term(p.Term)}
+		erased.Stamps = p.Stamps
+		erased.SourceEnd = segment.Offset(p.SourceEnd)
 		for _, offset := range p.Offsets {
 			erased.Offsets = append(erased.Offsets, segment.Offset(offset))
 		}
@@ -271,13 +298,14 @@ func topicNames(view *metadata.View, order *tags.ErasureOrder) (names []string) 
 // listOrders describes the orders, as far as the caller may read their topics.
 func listOrders(r *request, view *metadata.View) (all []tags.ErasureListed) {
 	for order := range view.Orders() {
-		listed := tags.ErasureListed{Erasure: order.Erasure, Time: time.UnixMilli(order.Time).UTC(), Keys: len(order.Keys)}
+		listed := tags.ErasureListed{ID: order.ID, Erasure: order.Erasure, Time: time.UnixMilli(order.Time).UTC(), Keys: len(order.Keys)}
 		for _, t := range order.Topics {
 			if !r.client.caller.MayRead(view, t.Name, segment.TopicID{}) {
 				continue
 			}
 
 			listed.Topics = append(listed.Topics, t.Name)
+			listed.TopicIDs = append(listed.TopicIDs, t.ID)
 			for _, p := range t.Partitions {
 				listed.Offsets += len(p.Offsets)
 			}
@@ -292,7 +320,7 @@ func listOrders(r *request, view *metadata.View) (all []tags.ErasureListed) {
 
 // readOrders returns a page of whole orders.
 func readOrders(r *request, view *metadata.View, asked tags.ErasureRead) (*tags.ErasurePage, *apierror.Error) {
-	isWanted, failure := wantedTopics(r, view, asked.Topics)
+	isWanted, failure := wantedTopics(r, view, asked)
 	if failure != nil {
 		return nil, failure
 	}
@@ -311,7 +339,7 @@ func readOrders(r *request, view *metadata.View, asked tags.ErasureRead) (*tags.
 			break
 		}
 
-		whole, size := wholeOrder(order, isWanted)
+		whole, size := order.Whole(isWanted)
 		page.Orders = append(page.Orders, whole)
 		entries += size
 	}
@@ -320,57 +348,34 @@ func readOrders(r *request, view *metadata.View, asked tags.ErasureRead) (*tags.
 
 // wantedTopics returns the test for the parts of orders that a caller gets. It fails for an id that the caller may not
 // read, since an empty answer would say that nothing is to be erased.
-func wantedTopics(r *request, view *metadata.View, ids [][16]byte) (func(metadata.ErasedTopic) bool, *apierror.Error) {
+func wantedTopics(r *request, view *metadata.View, call tags.ErasureRead) (func(metadata.ErasedTopic) bool, *apierror.Error) {
 	mayRead := func(t metadata.ErasedTopic) bool { return r.client.caller.MayRead(view, t.Name, segment.TopicID{}) }
-	if len(ids) == 0 {
+	if len(call.Topics) == 0 && !call.Whole {
 		return mayRead, nil
 	}
 
 	denied := apierror.New(kerr.TopicAuthorizationFailed, "the orders of a topic's erasures need Read on that topic")
 	asked := map[segment.TopicID]bool{}
-	for _, id := range ids {
-		if !r.client.caller.MayRead(view, "", id) {
+	for _, id := range call.Topics {
+		// Whoever asks for copies has a backup, and need not read the topic that it was made of.
+		if !call.WithCopies && !r.client.caller.MayRead(view, "", id) {
 			return nil, denied
 		}
 		asked[id] = true
 	}
 
+	isAsked := func(t metadata.ErasedTopic) bool {
+		return len(asked) == 0 || asked[t.ID] || call.WithCopies && asked[t.Origin]
+	}
+
 	// Only the orders still have the name of a deleted topic.
-	isDenied := func(t metadata.ErasedTopic) bool { return asked[t.ID] && !mayRead(t) }
+	isDenied := func(t metadata.ErasedTopic) bool { return isAsked(t) && !mayRead(t) }
 	for order := range view.Orders() {
 		if slices.ContainsFunc(order.Topics, isDenied) {
 			return nil, denied
 		}
 	}
-	return func(t metadata.ErasedTopic) bool { return asked[t.ID] }, nil
-}
-
-// wholeOrder returns an order with its wanted topics, and the number of its keys, offsets and partitions.
-func wholeOrder(order *metadata.OrderErasure, isWanted func(metadata.ErasedTopic) bool) (whole tags.ErasureOrder, entries int) {
-	whole = tags.ErasureOrder{ID: order.ID, Erasure: order.Erasure, Time: time.UnixMilli(order.Time).UTC(), Salt: order.Salt}
-	for _, hash := range order.Keys {
-		whole.Keys = append(whole.Keys, hash[:]...)
-	}
-	entries = len(order.Keys)
-
-	for _, t := range order.Topics {
-		if !isWanted(t) {
-			continue
-		}
-
-		topic := tags.ErasureTopic{ID: t.ID, Name: t.Name}
-		for _, p := range t.Partitions {
-			partition := tags.ErasurePartition{Partition: p.Partition, End: int64(p.End), Term: int32(p.Term)}
-			for _, offset := range p.Offsets {
-				partition.Offsets = append(partition.Offsets, int64(offset))
-			}
-
-			topic.Partitions = append(topic.Partitions, partition)
-			entries += 1 + len(p.Offsets)
-		}
-		whole.Topics = append(whole.Topics, topic)
-	}
-	return whole, entries
+	return isAsked, nil
 }
 
 // status needs Read on all topics of the erasure. Without some replicas, a status could pass for a clean one.
@@ -381,7 +386,26 @@ func (h *erasureHandler) status(r *request, view *metadata.View, number uint64) 
 			return nil, apierror.New(kerr.TopicAuthorizationFailed, fmt.Sprintf("the status needs Read on each topic of erasure %d", number))
 		}
 	}
+	return h.diskStatus(view, number)
+}
 
+// readableStatus is for a caller that waits for its own topics, in an erasure that may have others too.
+func (h *erasureHandler) readableStatus(r *request, view *metadata.View, number uint64) (*tags.ErasureStatus, *apierror.Error) {
+	status, failure := h.diskStatus(view, number)
+	if failure != nil {
+		return nil, failure
+	}
+
+	isHidden := func(replica tags.ErasureReplica) bool {
+		return !r.client.caller.MayRead(view, replica.Topic, segment.TopicID{})
+	}
+	status.Replicas = slices.DeleteFunc(status.Replicas, isHidden)
+	status.Leftovers = nil
+	return status, nil
+}
+
+// diskStatus returns how far this broker has come with an erasure.
+func (h *erasureHandler) diskStatus(view *metadata.View, number uint64) (*tags.ErasureStatus, *apierror.Error) {
 	status, err := h.erasures.ErasureStatus(view, number)
 	if err != nil {
 		return nil, apierror.New(kerr.KafkaStorageError, err.Error())

@@ -73,12 +73,24 @@ func (c *Caller) ImportTopic(view *metadata.View, name string, id segment.TopicI
 
 // EraseFrom checks what an erasure needs.
 func (c *Caller) EraseFrom(topic *metadata.Topic) *apierror.Error {
-	for _, op := range []kmsg.ACLOperation{acl.Read, acl.Alter, acl.Delete} {
+	for _, op := range erasureRights {
 		if failure := c.resolved(op, topic.Name, topic.ID); failure != nil {
 			return failure
 		}
 	}
 	return nil
+}
+
+var erasureRights = []kmsg.ACLOperation{acl.Read, acl.Alter, acl.Delete}
+
+// MayEraseFrom reports whether EraseFrom would pass. It reports no denial.
+func (c *Caller) MayEraseFrom(topic *metadata.Topic) bool {
+	for _, op := range erasureRights {
+		if !c.may(op, acl.Topic, topic.Name) {
+			return false
+		}
+	}
+	return true
 }
 
 // ReadTopic is WriteTopic for Read. Only the connection's writer may call it.
