@@ -55,7 +55,7 @@ func (r Root) ClearPartitions() (count int) {
 
 // HasClear reports whether the root leads to a clear object.
 func (r Root) HasClear() bool {
-	hasClearDocument := slices.ContainsFunc([]Ref{r.State, r.Offsets, r.Schemas}, Ref.isClear)
+	hasClearDocument := slices.ContainsFunc([]Ref{r.State, r.Offsets, r.Schemas, r.Erasures}, Ref.isClear)
 	return hasClearDocument || r.NewestClearPack() > 0 || r.ClearPartitions() > 0
 }
 

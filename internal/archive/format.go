@@ -132,6 +132,9 @@ type Root struct {
 	// Schemas is absent if the registry was never used.
 	Schemas       Ref    `json:"schemas,omitzero"`
 	SchemasDigest string `json:"schemas_digest,omitzero"`
+	// Erasures is absent if none was ever ordered.
+	Erasures       Ref    `json:"erasures,omitzero"`
+	ErasuresDigest string `json:"erasures_digest,omitzero"`
 
 	// Only brokers write the rest. Topics spares them the state, and Packs are oldest first.
 	Topics  []Name    `json:"topics,omitempty"`
@@ -228,6 +231,8 @@ type State struct {
 	GroupSettings   map[string]map[string]string `json:"group_settings"`
 	// Schemas may be nil. They have an object of their own, which is written after the records.
 	Schemas *schemas.Dump `json:"-"`
+	// Erasures are what [Writer.Commit] stores as the point's orders. [Point.NewestErasures] reads them.
+	Erasures []tags.ErasureOrder `json:"-"`
 	// LeftOut has the cluster's other topics, by name. It is stored in the annex.
 	LeftOut map[string]Omission `json:"-"`
 }

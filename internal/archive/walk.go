@@ -43,7 +43,7 @@ func (p Point) walk(ctx context.Context, visit objectVisitor) error {
 		return err
 	}
 
-	for _, ref := range append(root.Packs, p.root, root.State, root.Offsets, root.Schemas) {
+	for _, ref := range append(root.Packs, p.root, root.State, root.Offsets, root.Schemas, root.Erasures) {
 		if ref.Object == "" {
 			continue
 		}

@@ -158,6 +158,9 @@ func (w *Writer) Commit(ctx context.Context, at time.Time, state State, groups [
 	if err := w.SetSchemas(ctx, &root, state.Schemas); err != nil {
 		return err
 	}
+	if err := w.SetErasures(ctx, &root, erasuresOf(state)); err != nil {
+		return err
+	}
 	point, err := w.Point(ctx, root, at.Truncate(time.Second), time.Time{})
 	if err != nil {
 		return err

@@ -29,6 +29,7 @@ const (
 	NoOffsetRewind     = false
 	NoLastACLPass      = false
 	NoLostRange        = false
+	NoRestoreFilter    = false
 
 	FailedRequestCounted = false
 

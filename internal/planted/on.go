@@ -37,7 +37,9 @@ func InArchive() bool { return TrimUnarchived || SweepNewer }
 
 // InCopies reports whether a bug is enabled that only the model check of mirror, backup and restore
 // can show.
-func InCopies() bool { return NoDeletionFence || NoOffsetRewind || NoLastACLPass || NoLostRange }
+func InCopies() bool {
+	return NoDeletionFence || NoOffsetRewind || NoLastACLPass || NoLostRange || NoRestoreFilter
+}
 
 // The bugs, of which at most one is enabled. The Name constants describe them.
 var (
@@ -66,6 +68,7 @@ var (
 	NoOffsetRewind     = chosen == NameNoOffsetRewind
 	NoLastACLPass      = chosen == NameNoLastACLPass
 	NoLostRange        = chosen == NameNoLostRange
+	NoRestoreFilter    = chosen == NameNoRestoreFilter
 
 	FailedRequestCounted = chosen == NameFailedRequestCounted
 

@@ -95,6 +95,8 @@ const (
 	// NameNoLostRange leaves the offsets that the source deleted before they were copied out of a
 	// mirror's status and verification.
 	NameNoLostRange = "lost-range-not-reported"
+	// NameNoRestoreFilter has a restore bring back the records that were erased after its backup.
+	NameNoRestoreFilter = "erased-records-restored"
 )
 
 // Names of the bugs that only an operator's mistake shows.

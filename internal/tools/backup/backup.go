@@ -242,6 +242,10 @@ func (s *saver) writePoint(ctx context.Context, state archive.State, topics topi
 	if err != nil {
 		return err
 	}
+	state.Erasures, err = s.readErasures(ctx, state.Topics)
+	if err != nil {
+		return err
+	}
 	return s.writer.Commit(ctx, at, state, archivedGroups(groups))
 }
 

@@ -76,6 +76,7 @@ type RestoredTopic struct {
 	Bytes   int64 `json:"bytes"`
 
 	saved    archive.Topic
+	erasures topicErasures
 	original *transfer.Listed // its settings in the backup
 	inherits []string         // the keys of Settings that it gets from the target's defaults
 	id       [16]byte         // on the target, once it is created
@@ -180,12 +181,13 @@ func (r *Restore) importJobs(topics []*RestoredTopic, limits importLimits, work 
 		for i, log := range t.saved.Partitions {
 			p := partition{Topic: t.Name, Index: int32(i)}
 			restorer := &partitionRestorer{
-				restore: r,
-				limits:  limits,
-				topic:   t.ref(),
-				log:     log,
-				to:      copier.Importer{Client: r.cluster.Kgo(), Partition: p, Source: t.CopyOf, Start: r.starts[p]},
-				reached: track(work, transfer.Span{Start: r.starts[p], End: log.End}),
+				restore:  r,
+				limits:   limits,
+				topic:    t.ref(),
+				log:      log,
+				erasures: t.erasures,
+				to:       copier.Importer{Client: r.cluster.Kgo(), Partition: p, Source: t.CopyOf, Start: r.starts[p]},
+				reached:  track(work, transfer.Span{Start: r.starts[p], End: log.End}),
 			}
 			jobs = append(jobs, restorer.run)
 		}
@@ -195,12 +197,13 @@ func (r *Restore) importJobs(topics []*RestoredTopic, limits importLimits, work 
 
 // partitionRestorer imports one partition of the backup.
 type partitionRestorer struct {
-	restore *Restore
-	limits  importLimits
-	topic   topicRef
-	log     archive.Partition
-	to      copier.Importer
-	reached func(int64)
+	restore  *Restore
+	limits   importLimits
+	topic    topicRef
+	log      archive.Partition
+	erasures topicErasures
+	to       copier.Importer
+	reached  func(int64)
 }
 
 // run imports the partition, unless its topic is deleted meanwhile.
@@ -224,7 +227,7 @@ func (p *partitionRestorer) importRest(ctx context.Context) error {
 	return p.limits.reader.Records(ctx, p.log, p.to.End, func(piece archive.Piece) error {
 		var err error
 		if piece.Corrupt == nil {
-			err = p.write(ctx, copier.PageOf(piece))
+			err = p.writePiece(ctx, piece)
 		} else {
 			err = p.acceptGap(piece)
 		}
@@ -233,6 +236,15 @@ func (p *partitionRestorer) importRest(ctx context.Context) error {
 		}
 		return p.skipTo(ctx, piece.End)
 	})
+}
+
+// writePiece imports the records of a piece that were not erased.
+func (p *partitionRestorer) writePiece(ctx context.Context, piece archive.Piece) error {
+	page, err := p.erasures.without(p.to.Partition.Index, copier.PageOf(piece))
+	if err != nil {
+		return transfer.Problemf("leave the erased records out of %s, from offset %d on: %w", p.to.Partition, piece.Start, err)
+	}
+	return p.write(ctx, page)
 }
 
 func (p *partitionRestorer) write(ctx context.Context, page copier.Page) error {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/internal/archive"
 	"github.com/millrace/millrace/internal/protocol"
+	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/schema/schemacopy"
 	"github.com/millrace/millrace/internal/tools/transfer"
 	"github.com/millrace/millrace/server/admin"
@@ -32,6 +33,9 @@ type RestoreOptions struct {
 	SkipActiveGroups bool
 	// Settings override those of the backup's topics.
 	Settings map[string]string
+	// Erasures are orders from lists that the user has given. HasErasures is true also if those are empty.
+	Erasures    []tags.ErasureOrder
+	HasErasures bool
 }
 
 func (o RestoreOptions) renames() bool { return o.As != "" }
@@ -71,6 +75,8 @@ type planner struct {
 	plan     *Restore
 	// skipped has what Since leaves out of each partition, by the topic's name in the backup.
 	skipped map[string][]archive.Extent
+	// orders are all erasures that may choose records of the point.
+	orders []tags.ErasureOrder
 
 	defaultRetention transfer.DefaultRetention
 }
@@ -90,6 +96,7 @@ func (p *planner) run(ctx context.Context) error {
 
 	steps := []func(context.Context) error{
 		p.askAboutTiering,
+		p.readErasures,
 		p.planTopics,
 		p.planSecurity,
 		p.planSchemas,

@@ -62,6 +62,7 @@ func (p *planner) planTopics(ctx context.Context) error {
 	p.noteLacking(choice.planned)
 	p.noteUnusedExcludes()
 	p.noteEffectOfSince()
+	p.noteErasures()
 	if slices.ContainsFunc(p.plan.Topics, func(t *RestoredTopic) bool { return t.State == TopicBegun }) {
 		p.addNote("if an earlier run had --accept-data-loss, its gaps are not listed again; millrace archive verify --full shows them")
 	}
@@ -140,7 +141,9 @@ func (p *planner) restoredTopic(ctx context.Context, saved archive.Topic) (*Rest
 		CopyOf:     rules.RestoreSource(p.plan.Point.Cluster, saved.ID, p.plan.Point.ID()),
 		original:   &transfer.Listed{Values: saved.Settings, Own: map[string]bool{}},
 		saved:      saved,
+		erasures:   erasuresFor(saved, p.snapshot.Time, p.orders),
 	}
+	t.CopyOf += t.erasures.suffix()
 	t.Records, t.Bytes = saved.Size()
 	for key := range saved.Settings {
 		wasInherited := saved.HasLayout() && !slices.Contains(saved.Own, key)
@@ -248,8 +251,12 @@ func (p *planner) resume(ctx context.Context, t *RestoredTopic, there *transfer.
 
 // checkSameAsBefore rejects a topic's plan that differs from what an earlier run has created.
 func (p *planner) checkSameAsBefore(t *RestoredTopic, there *transfer.Listed) *transfer.Error {
-	if there.Values[protocol.ImportSourceKey] != t.CopyOf {
+	begun := there.Values[protocol.ImportSourceKey]
+	if withoutErasures(begun) != withoutErasures(t.CopyOf) {
 		return transfer.Problemf("topic %s is an unfinished restore of another backup or topic", t.Name)
+	}
+	if begun != t.CopyOf {
+		return transfer.Problemf("an earlier run has begun topic %s with other erasures, and may have restored records that are erased now", t.Name)
 	}
 	if changes := t.CopySettings.Compare(t.original, there); len(changes) > 0 {
 		return transfer.Problemf("an earlier run has created topic %s: %s", t.Name, changes[0])

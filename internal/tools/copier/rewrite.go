@@ -84,10 +84,11 @@ func compress(h segment.Header, frame []byte) ([]byte, error) {
 	return frame, err
 }
 
-// seal writes the header over the start of the frame, with the frame's length and CRC.
+// seal writes the header over the start of the frame, with the frame's length and CRC. The leader epoch stays, since
+// an erasure goes by it when a backup is restored. An import replaces it.
 func seal(h segment.Header, frame []byte) []byte {
 	header := kmsg.RecordBatch{
-		FirstOffset: int64(h.BaseOffset), Magic: 2, Attributes: int16(h.Attributes),
+		FirstOffset: int64(h.BaseOffset), PartitionLeaderEpoch: h.LeaderEpoch, Magic: 2, Attributes: int16(h.Attributes),
 		LastOffsetDelta: h.LastOffsetDelta, FirstTimestamp: h.BaseTimestamp, MaxTimestamp: h.MaxTimestamp,
 		ProducerID: h.ProducerID, ProducerEpoch: h.ProducerEpoch, FirstSequence: h.BaseSequence,
 	}

@@ -1,7 +1,9 @@
 package transfer
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -13,36 +15,50 @@ import (
 
 // HasErasedFrom reports whether an erasure was ever ordered for a topic of that name.
 func (c *Cluster) HasErasedFrom(ctx context.Context, topic string) (bool, error) {
-	level, err := c.level(ctx)
-	if err != nil || level < metadata.SafeDefaultsLevel {
-		return false, err
-	}
-
 	var orders []tags.ErasureListed
-	var attempt int
-	err = c.Do(ctx, "list the erasures", func(ctx context.Context) (err error) {
-		orders, err = c.listErasures(ctx, attempt)
-		attempt++
-		return err
+	err := c.aboutErasures(ctx, "list the erasures", func(ctx context.Context, broker int32) error {
+		response, err := ops.CallErasure(ctx, ops.KgoTransport(c.Kgo()), broker, tags.ErasureRequest{List: true})
+		orders = response.Orders
+		return cmp.Or(err, kerr.ErrorForCode(response.Code))
 	})
 
 	hasTopic := func(order tags.ErasureListed) bool { return slices.Contains(order.Topics, topic) }
 	return slices.ContainsFunc(orders, hasTopic), err
 }
 
-// listErasures asks one broker. Each attempt asks the next, since one may be down.
-func (c *Cluster) listErasures(ctx context.Context, attempt int) ([]tags.ErasureListed, error) {
-	brokers, err := ops.BrokerIDs(ctx, c.Kgo())
-	if err != nil {
-		return nil, err
-	}
-	if len(brokers) == 0 {
-		return nil, kerr.BrokerNotAvailable
+// Orders returns whole orders of erasures, oldest first. Kafka has none.
+func (c *Cluster) Orders(ctx context.Context, asked tags.ErasureRead) (orders []tags.ErasureOrder, _ error) {
+	err := c.aboutErasures(ctx, "read the list of erasures", func(ctx context.Context, broker int32) (err error) {
+		orders, err = ops.ReadOrders(ctx, ops.KgoTransport(c.Kgo()), broker, asked)
+		return err
+	})
+	return orders, err
+}
+
+// aboutErasures repeats a call until a broker has answered it. Each attempt asks the next, since one may be down. It
+// does nothing on a cluster that cannot have erasures.
+func (c *Cluster) aboutErasures(ctx context.Context, what string, call func(ctx context.Context, broker int32) error) error {
+	level, err := c.level(ctx)
+	if err != nil || level < metadata.SafeDefaultsLevel {
+		return err
 	}
 
-	response, err := ops.CallErasure(ctx, ops.KgoTransport(c.Kgo()), brokers[attempt%len(brokers)], tags.ErasureRequest{List: true})
-	if err != nil {
-		return nil, err
-	}
-	return response.Orders, kerr.ErrorForCode(response.Code)
+	attempts := 0
+	return c.Do(ctx, what, func(ctx context.Context) error {
+		brokers, err := ops.BrokerIDs(ctx, c.Kgo())
+		if err != nil {
+			return err
+		}
+		if len(brokers) == 0 {
+			return kerr.BrokerNotAvailable
+		}
+
+		attempts++
+		err = call(ctx, brokers[attempts%len(brokers)])
+		if errors.Is(err, ops.ErrNoErasures) {
+			// A broker that does not know the call could not have joined a cluster with an order.
+			return nil
+		}
+		return err
+	})
 }

@@ -97,11 +97,12 @@ func deletedTopics(next *published, f rootFacts) []archive.Deleted {
 	})
 }
 
-// forgetDocuments makes a round write the state, the offsets and the schemas even if they are the same.
+// forgetDocuments makes a round write the state, the offsets, the schemas and the orders even if they are the same.
 func forgetDocuments(root *archive.Root) {
 	root.StateDigest = ""
 	root.OffsetsDigest = ""
 	root.SchemasDigest = ""
+	root.ErasuresDigest = ""
 }
 
 // orderRepairs marks the partitions of an unpublished root that need a lost object, so that their

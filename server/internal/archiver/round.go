@@ -87,6 +87,7 @@ func (r *round) run(ctx context.Context) (outcome, error) {
 		r.orderRepairs,
 		r.saveOffsets,
 		r.saveSchemas,
+		r.saveErasures,
 		r.trackClear,
 		r.commit,
 	} {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/cmd/internal/cli/app/erasurefile"
 	"github.com/millrace/millrace/cmd/internal/cli/app/newtopic"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/tools/backup"
@@ -23,6 +24,7 @@ type restoreOptions struct {
 	backup.RestoreOptions
 	topic       newtopic.Flags
 	since       string
+	erasures    []string
 	yes, dryRun bool
 }
 
@@ -42,7 +44,8 @@ func NewRestoreCmd(a *app.App) *cobra.Command {
 topic, user, quota or setting. With --topics it restores only those and their groups' offsets.
 The topics reject producers until all is restored. Repeat the command after an interruption,
 and it goes on where it ended. From a continuous archive it takes the newest point, that of --at,
-or the last one with a deleted topic that --topics names.`,
+or the last one with a deleted topic that --topics names.
+It leaves out erased records, as far as the newest point, the cluster or --erasures knows of them.`,
 		Example: `  millrace restore /backups/monday
   millrace restore /backups/monday --topics orders --as orders-monday
   millrace restore --topics orders`,
@@ -59,6 +62,7 @@ or the last one with a deleted topic that --topics names.`,
 	c.Flags().StringVar(&o.since, "since", "", "skip most records before this time, unless the topic is compacted")
 	c.Flags().IntVarP(&o.topic.Replicas, "replicas", "r", 0, "replicas of each partition (default: as many as it had, if the cluster has the brokers)")
 	c.Flags().VarP(&o.settings, "topic-config", "c", "a configuration for all new topics in place of the backup's, repeatable")
+	c.Flags().StringArrayVar(&o.erasures, "erasures", nil, "a `FILE` from millrace erase export, whose records are left out too; repeatable")
 	c.Flags().BoolVar(&o.AcceptLoss, "accept-data-loss", false, "leave gaps where the backup is corrupt, and list them")
 	c.Flags().BoolVar(&o.AcceptUnfinished, "accept-unfinished", false, "restore the part that the backup has of a topic that was itself being restored")
 	c.Flags().BoolVar(&o.SkipActiveGroups, "skip-active-groups", false, "leave out the offsets of groups that have members, instead of stopping")
@@ -80,10 +84,28 @@ func (o *restoreOptions) readFlags(cmd *cobra.Command) (err error) {
 		return err
 	}
 
+	if err := o.readErasures(); err != nil {
+		return err
+	}
+
 	o.Replicas = o.topic.Replicas
 	o.Exact = o.app.Typed("at")
 	o.Since, err = o.readTime("since", o.since)
 	return err
+}
+
+// readErasures reads the files of --erasures.
+func (o *restoreOptions) readErasures() error {
+	for _, path := range o.erasures {
+		list, err := erasurefile.Read(path)
+		if err != nil {
+			return app.Usagef("--erasures %s: %s", path, err).WithHint("give the file as this command writes it: millrace erase export FILE")
+		}
+
+		o.Erasures = append(o.Erasures, list.Orders...)
+		o.HasErasures = true
+	}
+	return nil
 }
 
 func (o *restoreOptions) run(ctx context.Context, options backup.Options) error {

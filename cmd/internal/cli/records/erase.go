@@ -66,7 +66,7 @@ func NewEraseCmd(a *app.App) *cobra.Command {
 		ValidArgsFunction: a.CompleteTopics,
 	})
 	o.addFlags(c)
-	c.AddCommand(newEraseStatusCmd(a), newEraseListCmd(a))
+	c.AddCommand(newEraseStatusCmd(a), newEraseListCmd(a), newEraseExportCmd(a))
 
 	c.RunE = func(cmd *cobra.Command, globs []string) error {
 		o.globs = globs
