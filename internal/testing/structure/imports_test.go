@@ -65,7 +65,8 @@ var schemaPackages = under("internal/schema", "schemaformat", "schemacodec", "sc
 var tools = [][]string{
 	{copier},
 	{"internal/tools/transfer"},
-	under("internal/tools", "mirror", "backup", "erasure"),
+	{"internal/tools/erasure"},
+	under("internal/tools", "mirror", "backup"),
 }
 
 const (

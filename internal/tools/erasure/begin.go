@@ -208,17 +208,22 @@ func (p *Plan) FollowLetters(ctx context.Context, waiting func(reason string)) e
 
 // awaitLeaders returns once the leader of each ordered partition has carried out the erasure.
 func (p *Plan) awaitLeaders(ctx context.Context, waiting func(reason string)) error {
+	return p.eraser.AwaitLeaders(ctx, p.Done.Erasure, slices.Collect(maps.Keys(p.ordered)), waiting)
+}
+
+// AwaitLeaders returns once the leaders of some partitions have carried out an erasure, and meanwhile tells waiting why not.
+func (e *Eraser) AwaitLeaders(ctx context.Context, number uint64, partitions []ops.Partition, waiting func(reason string)) error {
 	for wait := pause; ; wait = min(2*wait, longestPause) {
 		var byLeader map[int32][]ops.Partition
-		err := p.eraser.retry(ctx, func(ctx context.Context) (err error) {
-			byLeader, err = p.eraser.leadersOf(ctx, slices.Collect(maps.Keys(p.ordered)))
+		err := e.retry(ctx, func(ctx context.Context) (err error) {
+			byLeader, err = e.leadersOf(ctx, partitions)
 			return err
 		})
 		if err != nil {
 			return err
 		}
 
-		status, err := p.eraser.Status(ctx, p.Done.Erasure)
+		status, err := e.brokersStatus(ctx, tags.ErasureRequest{Status: number, OnlyReadable: true})
 		if err != nil {
 			return err
 		}

@@ -325,18 +325,17 @@ func TestAProjectionsTableIsRefusedWhileItRuns(t *testing.T) {
 	}
 }
 
-func TestMirrorsAndConnectorsAreNamed(t *testing.T) {
+func TestConnectorsAreNamed(t *testing.T) {
 	f := start(t)
 	f.CreateTopic("t", 1)
 	f.CreateTopic(connectorstatus.ReportsTopic("lake"), 1)
-	f.check(f.eraser.Client.Admin().Kadm().CommitAllOffsets(f.ctx, "millrace-mirror.far", kadm.OffsetsList{{Topic: "t"}}.Offsets()))
 
 	report := connectorstatus.Report{Connector: "lake", Copy: "a", Type: connectorstatus.IcebergType, State: connectorstatus.Running}
 	report.Topics.Reads = "t"
 	f.SendRecords(report.Record())
 
 	places := f.eraser.Unreached(f.ctx, Listed{Topics: []string{"t"}})
-	for _, want := range []string{"the mirror's copy of t in cluster far", "the Iceberg table that the connector lake makes of t"} {
+	for _, want := range []string{"the Iceberg table that the connector lake makes of t"} {
 		if !slices.Contains(places, want) {
 			t.Errorf("%q lacks %q", places, want)
 		}

@@ -92,17 +92,26 @@ type brokerAnswer struct {
 	err    error
 }
 
-// Status asks every registered broker about its disk.
+// Status asks every registered broker about its disk, and the holders beyond them.
 func (e *Eraser) Status(ctx context.Context, number uint64) (Status, error) {
-	call := tags.ErasureRequest{Status: number}
+	status, err := e.brokersStatus(ctx, tags.ErasureRequest{Status: number})
+	if err != nil {
+		return status, err
+	}
 
+	status.Holders = append(status.Holders, e.mirrorHolders(ctx, number, len(status.Unknown) > 0)...)
+	return status, context.Cause(ctx)
+}
+
+// brokersStatus asks every registered broker about its disk.
+func (e *Eraser) brokersStatus(ctx context.Context, call tags.ErasureRequest) (Status, error) {
 	// The first answer is from a broker that has caught up with the metadata, so it names all the others.
 	first, err := e.call(ctx, call)
 	if err != nil {
 		return Status{}, err
 	}
 	if first.Status == nil || first.Status.Orders == 0 {
-		return Status{}, fmt.Errorf("%w %d", ErrUnknownErasure, number)
+		return Status{}, fmt.Errorf("%w %d", ErrUnknownErasure, call.Status)
 	}
 
 	limited, cancel := context.WithTimeout(ctx, statusWait)

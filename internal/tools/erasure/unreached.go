@@ -11,15 +11,15 @@ import (
 	"github.com/millrace/millrace/internal/ops/connectorstatus"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 // This file finds out who else may have the records of some topics.
 
 // alwaysUnreached are the places about which the cluster cannot tell.
 var alwaysUnreached = []string{
-	"backups, archives, mirrors' copies, Iceberg tables and projections' tables",
+	"backups, archives, Iceberg tables and projections' tables",
 	"what consumers have stored, and dead letters in topics that you may not read",
+	"copies whose mirror has no group here, or one that you may not describe",
 	"the key in a tombstone, until compaction or retention removes it",
 }
 
@@ -42,9 +42,6 @@ func (e *Eraser) unreachedOfGroups(ctx context.Context, topics []string) (places
 	}
 
 	for _, r := range readers {
-		if cluster, isMirror := strings.CutPrefix(r.group, transfer.MirrorGroupPrefix); isMirror {
-			places = append(places, fmt.Sprintf("the mirror's copy of %s in cluster %s", r.topic, cluster))
-		}
 		if r.table != "" {
 			places = append(places, fmt.Sprintf("the table %s, which the projection %s makes of %s", r.table, r.group, r.topic))
 		}
@@ -79,6 +76,8 @@ type reader struct {
 	group, topic string
 	// table is that of a projection, and letterTopic that of a handler. Both may be empty.
 	table, letterTopic string
+	// copied is what a mirror says of its copy.
+	copied CopyMark
 }
 
 // readersOf returns the readers of some topics that the user may describe. With an error, some may be missing.
@@ -113,7 +112,7 @@ func (e *Eraser) readersOf(ctx context.Context, topics []string) (readers []read
 
 // readerOf returns what the metadata of a commit says about its group.
 func readerOf(group, topic, metadata string) reader {
-	r := reader{group: group, topic: topic, letterTopic: rules.ParseRunMark(metadata).DeadLetter}
+	r := reader{group: group, topic: topic, letterTopic: rules.ParseRunMark(metadata).DeadLetter, copied: parseCopyMark(metadata)}
 
 	mark, _, _ := strings.Cut(metadata, ";")
 	if table, isProjection := strings.CutPrefix(mark, protocol.ProjectionMark); isProjection {

@@ -307,7 +307,10 @@ func (c *comparison) problem() *transfer.Error {
 	if c.topic.State == Writable {
 		remedy = "the target's topic is no copy now; see: millrace mirror status"
 	}
-	if c.erasedOn != nil {
+	switch {
+	case c.erasedOn == c.m.source && c.topic.State == Copy:
+		remedy = "the source has erased records of this topic; if this is one, millrace mirror run erases it in the copy; otherwise " + remedy
+	case c.erasedOn != nil:
 		remedy = fmt.Sprintf("the %s has erased records of this topic; if this is one, erase them on the other side too; otherwise %s", c.erasedOn.Side, remedy)
 	}
 	return e.Advise(remedy)

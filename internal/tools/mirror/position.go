@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/tools/erasure"
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
@@ -17,8 +18,8 @@ import (
 // positionGroup returns the name of that group.
 func (s *survey) positionGroup() string { return transfer.MirrorGroupPrefix + s.target.ID }
 
-// commitPosition tells the source how far its topics are copied.
-func (m *Mirror) commitPosition(ctx context.Context, s *survey) error {
+// commitPosition tells the source how far its topics are copied, and how far the copies have erased.
+func (m *Mirror) commitPosition(ctx context.Context, s *survey, marks map[string]erasure.CopyMark) error {
 	waits, err := m.source.WaitsForGroups(ctx)
 	if err != nil || !waits {
 		return err
@@ -31,7 +32,7 @@ func (m *Mirror) commitPosition(ctx context.Context, s *survey) error {
 
 	var offsets kadm.Offsets
 	for p, end := range ends {
-		offsets.AddOffset(p.Topic, p.Index, end, -1)
+		offsets.Add(kadm.Offset{Topic: p.Topic, Partition: p.Index, At: end, LeaderEpoch: -1, Metadata: marks[p.Topic].String()})
 	}
 
 	// One attempt is enough, since the next survey commits again. More would hold up the groups' offsets.
@@ -43,10 +44,14 @@ func (m *Mirror) commitPosition(ctx context.Context, s *survey) error {
 
 // syncPosition commits the position, and tells the user once if the source denies that.
 func (r *Runner) syncPosition(ctx context.Context) {
-	err := r.m.commitPosition(ctx, r.survey)
+	err := r.m.commitPosition(ctx, r.survey, r.marks)
 	isDenied := errors.Is(err, client.ErrDenied)
+	if err == nil || isDenied {
+		r.committedMarks = r.marks
+	}
+
 	if isDenied && !r.positionDenied {
-		r.m.notef("the source's default retention does not wait for this mirror: allow its user Read on the groups %s*", transfer.MirrorGroupPrefix)
+		r.m.notef("the source's default retention does not wait for this mirror, and its erasures do not name the copies: allow its user Read on the groups %s*", transfer.MirrorGroupPrefix)
 	}
 	r.positionDenied = r.positionDenied || isDenied
 }

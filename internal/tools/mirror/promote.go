@@ -37,6 +37,9 @@ func (m *Mirror) Promote(ctx context.Context, p *Promotion, verify bool, work *t
 	if err := m.promoteSchemas(ctx, p.Topics); err != nil {
 		return err
 	}
+	if err := m.eraseBeforePromotion(ctx, p); err != nil {
+		return err
+	}
 	return m.makeWritable(ctx, p)
 }
 
@@ -54,6 +57,10 @@ func (m *Mirror) complete(ctx context.Context, p *Promotion, verify bool, work *
 	}
 
 	if verify {
+		// A record that only the source has erased would be a difference.
+		if err := m.eraseBeforePromotion(ctx, p); err != nil {
+			return err
+		}
 		if err := m.compareCompacted(ctx, p.Topics, work); err != nil {
 			return err
 		}

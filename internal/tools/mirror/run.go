@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/internal/tools/copier"
+	"github.com/millrace/millrace/internal/tools/erasure"
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
@@ -35,6 +36,11 @@ type Runner struct {
 	// positionDenied is set once the user knows that the source denies the commits of the position.
 	positionDenied bool
 
+	erasures, stoppedErasures *erasureFollower
+	// marks say how far the copies have erased, by name, and committedMarks are those that the source has.
+	marks, committedMarks map[string]erasure.CopyMark
+	marked                time.Time // that of the survey at which they were last asked for anew
+
 	mu       sync.Mutex // guards the following for Stats; only Run writes them
 	survey   *survey
 	since    map[string]time.Time // when the run first saw each topic
@@ -45,6 +51,8 @@ type Runner struct {
 // NewRunner returns a Runner for one call of Run.
 func (m *Mirror) NewRunner() *Runner {
 	r := &Runner{m: m, acls: m.config.ACLs, survey: &survey{}, offsets: time.Now(), failures: map[string]string{}}
+	r.erasures = m.newErasureFollower()
+	r.stoppedErasures = m.newErasureFollower()
 
 	config := m.copierConfig()
 	config.BeforeGap = func(ctx context.Context, p partition, targetEnd, sourceStart int64) error {
@@ -111,6 +119,7 @@ func (r *Runner) follow(ctx context.Context) error {
 			if err == nil {
 				r.report(ctx, "schemas", r.m.schemas.Do(ctx))
 				r.recordWaits(ctx)
+				r.syncErasures(ctx)
 			}
 		}
 

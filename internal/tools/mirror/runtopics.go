@@ -92,6 +92,7 @@ func (r *Runner) forgetDeleted(target transfer.Listing) {
 		if now == nil || now.ID != r.survey.target.Topics[t.Name].ID {
 			r.held = nil
 			r.unwritten = nil
+			delete(r.marks, t.Name)
 			continue
 		}
 		remaining = append(remaining, t)

@@ -76,6 +76,9 @@ func (tc *testCluster) commands() map[string]command {
 		"end":               {1, tc.printEnd},
 		"trim":              {2, tc.trim},
 		"erase":             {2, tc.erase},
+		"order-erasure":     {2, tc.orderErasure},
+		"orders":            {0, tc.orders},
+		"erasure-copies":    {1, tc.erasureCopies},
 		"open-transaction":  {1, tc.openTransaction},
 		"abort-transaction": {1, tc.abortTransaction},
 

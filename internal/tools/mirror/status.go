@@ -83,6 +83,9 @@ func (m *Mirror) Status(ctx context.Context) (*Status, error) {
 			return nil, err
 		}
 	}
+	if err := m.addErasures(ctx, status, copies); err != nil {
+		return nil, err
+	}
 	if err := m.addGroups(ctx, status, copies, progress); err != nil {
 		return nil, err
 	}
