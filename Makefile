@@ -27,7 +27,7 @@ SIMULATOR_BUGS = sync-left-out check-before-apply acks-not-awaited locks-not-sto
                  stamp-guard-off aborts-not-checkpointed markers-not-sent-again leader-sync-not-awaited deferral-never-ends \
                  failed-request-counted journal-not-synced journal-not-released idle-call-not-woken import-guard-off \
                  trimmed-before-archived newer-objects-swept redrive-not-awaited
-COPY_BUGS  = deletion-not-fenced offset-not-rewound last-acl-pass-left-out lost-range-not-reported
+COPY_BUGS  = deletion-not-fenced offset-not-rewound last-acl-pass-left-out lost-range-not-reported erased-records-restored
 STORY_BUGS = cut-off-broker-keeps-clients warnings-say-wait racks-not-restored size-waits-for-clock absent-reader-passed \
              next-occurrence-after-claim position-from-group
 # The stories of make routines find these.

@@ -77,7 +77,11 @@ func (r *run) restoreCluster(s step) error {
 	}
 	defer target.close()
 
-	out, err := r.restore(s, target, r.snapshot.args)
+	args, err := r.withErasures(r.snapshot.args)
+	if err != nil {
+		return err
+	}
+	out, err := r.restore(s, target, args)
 	if err != nil {
 		return err
 	}

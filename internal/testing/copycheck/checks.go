@@ -69,6 +69,8 @@ func (r *run) checkRestoredCluster(report output, target *cluster, want expectat
 		return err
 	}
 
+	want.isRestore = true
+
 	// The new cluster has its own number of brokers.
 	found := r.compare(seen, want).without(replication)
 	if err := require("a restored cluster has all that was acknowledged before its backup", report, found); err != nil {
@@ -89,6 +91,7 @@ func (r *run) checkRestoredTopic(report output, name string, want expectation, m
 		return nil, err
 	}
 
+	want.isRestore = true
 	isRestored := func(d difference) bool { return d.topic == name }
 	found := r.compare(seen, want).where(isRestored)
 	mayHaveOlderOffsets := want.offsetsFrom < want.period.from || want.recordsUntil != never
@@ -133,7 +136,7 @@ func (r *run) checkComparison(verb string, out output, report mirrorReport, befo
 	// The views have no schemas, which would take another command each.
 	found = found.without(latestSchema)
 	if verb == "status" {
-		found = found.without(setting, partitionCount)
+		found = found.without(setting, partitionCount, erasedRecord)
 	}
 
 	// A verify that succeeds says that there is no difference, whatever else it prints. Other reports
@@ -299,7 +302,7 @@ func (r *run) checkFailover(out output) error {
 	})
 
 	want := expect(topics, r.model.since(0))
-	found := r.ownedByMirror(r.compare(seen, want)).without(lostRange, lostTail, latestSchema)
+	found := r.ownedByMirror(r.compare(seen, want)).without(lostRange, lostTail, latestSchema, erasedRecord)
 	found = found.where(func(d difference) bool { return !isProvisionalOffset(d, seen) })
 	if err := require("a failover loses only the latest records and offsets", out, found); err != nil {
 		return err

@@ -29,6 +29,7 @@ const (
 	missingTopic  kind = "missing topic"
 	extraTopic    kind = "extra topic"
 	foreignRecord kind = "foreign records" // never sent, aborted, too late, or in another place
+	erasedRecord  kind = "erased records"  // the copy has records that were erased
 	hole          kind = "hole"            // records are missing before one that the copy has
 	lostRange     kind = "lost range"      // the same, where the source has trimmed them
 	missingTail   kind = "missing tail"    // records are missing after the copy's last
@@ -103,6 +104,8 @@ type expectation struct {
 	recordsUntil tick
 	// offsetsFrom is the tick from which the groups' offsets may be.
 	offsetsFrom tick
+	// isRestore says that erasures from other copies of the originals count too.
+	isRestore bool
 }
 
 // expect returns the expectation of an ordinary copy of some topics.
@@ -133,7 +136,7 @@ func (m *model) compare(seen view, want expectation) differences {
 
 		all = append(all, compareFacts(name, copied.facts, original.facts, want)...)
 		for partition := range int32(maxPartitions) {
-			all = append(all, comparePartition(name, partition, copied.records[partition], original, want)...)
+			all = append(all, m.comparePartition(name, partition, copied.records[partition], original, want)...)
 		}
 	}
 	return all
@@ -165,7 +168,7 @@ func compareFacts(topic string, seen map[fact]string, told history, want expecta
 }
 
 // comparePartition returns at most one difference of each kind.
-func comparePartition(name string, partition int32, copied []readRecord, original *topic, want expectation) differences {
+func (m *model) comparePartition(name string, partition int32, copied []readRecord, original *topic, want expectation) differences {
 	offsets := map[kind][]int64{}
 
 	present := map[string]bool{}
@@ -173,12 +176,15 @@ func comparePartition(name string, partition int32, copied []readRecord, origina
 		if present[r.content] || !belongs(original.records[r.content], partition, r.offset, want.period) {
 			offsets[foreignRecord] = append(offsets[foreignRecord], r.offset)
 		}
+		if m.mustLack(r.content, original, want) {
+			offsets[erasedRecord] = append(offsets[erasedRecord], r.offset)
+		}
 		present[r.content] = true
 	}
 
 	start := original.start(partition, want.period.to)
 	for content, r := range original.records {
-		if r.outcome != acknowledged || r.partition != partition || present[content] {
+		if r.outcome != acknowledged || r.partition != partition || present[content] || m.mayLack(content, original, want) {
 			continue
 		}
 

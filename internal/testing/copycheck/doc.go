@@ -16,6 +16,7 @@
 //	operations.go  the table of all operations
 //	changes.go     brokers, topics, groups, settings, ACLs, quotas and schemas
 //	deletions.go   delete and undelete
+//	erasures.go    erase, and who may still have an erased record
 //	backups.go     backup, archive and restore
 //	mirror.go      run, status, verify and promote
 //	checks.go      what each report of success promises

@@ -109,10 +109,12 @@ type model struct {
 	clock  tick
 	facts  history           // those that belong to no topic
 	topics map[string]*topic // those that exist now
+	// erasures are by the content of the erased records, which the copies of a topic share.
+	erasures map[string][]erasure
 }
 
 func newModel() *model {
-	return &model{facts: history{}, topics: map[string]*topic{}}
+	return &model{facts: history{}, topics: map[string]*topic{}, erasures: map[string][]erasure{}}
 }
 
 // now returns a tick that is after all events so far, and before all later ones.

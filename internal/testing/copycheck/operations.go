@@ -40,6 +40,8 @@ var operations = []*operation{
 		needs: []condition{topicExists}},
 	{name: "trim", arguments: "topic n", area: changes, weight: 6, run: (*run).trim,
 		needs: []condition{topicExists}},
+	{name: "erase", arguments: "topic n", area: changes, weight: 6, run: (*run).erase,
+		needs: []condition{topicExists}},
 	{name: "configure", arguments: "topic n", area: changes, weight: 3, run: (*run).configure,
 		needs: []condition{topicExists}},
 	{name: "stop-clients", arguments: "topic", area: changes, weight: 2, run: (*run).stopClients,

@@ -29,6 +29,7 @@ var symptoms = map[string]symptom{
 	planted.NameNoDeletionFence: {uses("undelete"), []kind{missingTail}},
 	planted.NameNoOffsetRewind:  {uses("start-mirror", "rewind"), []kind{groupOffset}},
 	planted.NameNoLastACLPass:   {uses("promote"), []kind{acl, quota}},
+	planted.NameNoRestoreFilter: {restoresAcrossErasure, []kind{erasedRecord}},
 	planted.NameNoLostRange:     {trimsBehindMirror, []kind{lostRange, lostTail}},
 }
 
@@ -52,6 +53,28 @@ func trimsBehindMirror(story Story) bool {
 		now.take(s)
 		if s.operation.name == "trim" && now.mirror == mirrorStopped {
 			return keepsRecords(story[0])
+		}
+	}
+	return false
+}
+
+// restoresAcrossErasure reports whether a story restores a snapshot of a topic that was erased from since.
+func restoresAcrossErasure(story Story) bool {
+	erased := map[string]bool{}
+	for _, s := range story {
+		switch s.operation.name {
+		case "backup", "sync":
+			clear(erased)
+		case "erase":
+			erased[s.topic] = true
+		case "restore-cluster":
+			if len(erased) > 0 {
+				return true
+			}
+		case "restore-topic", "restore-as":
+			if erased[s.topic] {
+				return true
+			}
 		}
 	}
 	return false
