@@ -59,6 +59,9 @@ func (p Point) NewestErasures(ctx context.Context) (orders []tags.ErasureOrder, 
 			newest = later
 			break
 		}
+		if errors.Is(err, ErrKey) && !later.saysItHasErasures() {
+			return nil, passed, nil
+		}
 		if !errors.Is(err, ErrCorrupt) {
 			return nil, 0, err
 		}
@@ -79,4 +82,10 @@ func (p Point) loadWithRoot(ctx context.Context, e pointEntry) (Point, error) {
 		_, err = loaded.Root(ctx)
 	}
 	return loaded, err
+}
+
+// saysItHasErasures reports whether an encrypted point has orders, which it tells without its key.
+func (p Point) saysItHasErasures() bool {
+	var d pointDocument
+	return decode(p.Content(), &d) != nil || d.HasErasures
 }

@@ -111,6 +111,8 @@ type pointDocument struct {
 	// Only an encrypted point has the rest.
 	Envelope
 	Signature []byte `json:"signature,omitzero"`
+	// HasErasures tells a reader without the key whether the restore of an earlier point needs this one's orders.
+	HasErasures bool `json:"has_erasures,omitzero"`
 }
 
 // formatOf returns the format that a document's content calls for.

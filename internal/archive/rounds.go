@@ -156,6 +156,7 @@ func (w *Writer) Point(ctx context.Context, root Root, at, complete time.Time) (
 	d := &pointDocument{Time: at.UTC().Truncate(time.Millisecond), Root: ref, Complete: complete.UTC().Truncate(time.Millisecond)}
 	if w.base.Encrypted() {
 		d.Envelope = w.base.Envelope()
+		d.HasErasures = root.Erasures.Object != ""
 		d.Signature = signature(w.base.access.ring.newest(), number, d.Time, d.Complete, ref)
 	}
 	content, err := encode(d)
