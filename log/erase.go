@@ -25,6 +25,8 @@ type Erasure struct {
 
 	// Offsets are those of chosen records, in ascending order.
 	Offsets []segment.Offset
+	// HasTime reports whether a timestamp is that of the record which Offsets has at an index. It may be nil.
+	HasTime func(index int, timestamp int64) bool
 	// HasKey reports whether the records with a key are chosen. It may be nil.
 	HasKey func(key []byte) bool
 }
@@ -35,8 +37,11 @@ func (e Erasure) chooses(batch segment.Header, r segment.Record) bool {
 		return false
 	}
 
-	_, isListed := slices.BinarySearch(e.Offsets, r.Offset)
-	return isListed || e.HasKey != nil && r.Key != nil && e.HasKey(r.Key)
+	at, isListed := slices.BinarySearch(e.Offsets, r.Offset)
+	if isListed && (e.HasTime == nil || e.HasTime(at, r.Timestamp)) {
+		return true
+	}
+	return e.HasKey != nil && r.Key != nil && e.HasKey(r.Key)
 }
 
 // reaches reports whether the order may choose a record with an offset from base to before next.

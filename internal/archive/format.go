@@ -111,6 +111,8 @@ type pointDocument struct {
 	// Only an encrypted point has the rest.
 	Envelope
 	Signature []byte `json:"signature,omitzero"`
+	// HasErasures tells a reader without the key whether the restore of an earlier point needs this one's orders.
+	HasErasures bool `json:"has_erasures,omitzero"`
 }
 
 // formatOf returns the format that a document's content calls for.
@@ -132,6 +134,9 @@ type Root struct {
 	// Schemas is absent if the registry was never used.
 	Schemas       Ref    `json:"schemas,omitzero"`
 	SchemasDigest string `json:"schemas_digest,omitzero"`
+	// Erasures is absent if none was ever ordered.
+	Erasures       Ref    `json:"erasures,omitzero"`
+	ErasuresDigest string `json:"erasures_digest,omitzero"`
 
 	// Only brokers write the rest. Topics spares them the state, and Packs are oldest first.
 	Topics  []Name    `json:"topics,omitempty"`
@@ -233,6 +238,8 @@ type State struct {
 	GroupSettings   map[string]map[string]string `json:"group_settings"`
 	// Schemas may be nil. They have an object of their own, which is written after the records.
 	Schemas *schemas.Dump `json:"-"`
+	// Erasures are what [Writer.Commit] stores as the point's orders. [Point.NewestErasures] reads them.
+	Erasures []tags.ErasureOrder `json:"-"`
 	// LeftOut has the cluster's other topics, by name. It is stored in the annex.
 	LeftOut map[string]Omission `json:"-"`
 }

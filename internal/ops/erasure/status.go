@@ -91,20 +91,31 @@ type brokerAnswer struct {
 	err    error
 }
 
-// Status asks every registered broker about its disk.
+// Status asks every registered broker about its disk, and the holders beyond them.
 func (e *Eraser) Status(ctx context.Context, number uint64) (Status, error) {
 	if number == 0 {
 		return Status{}, fmt.Errorf("%w 0", ErrUnknownErasure)
 	}
-	call := tags.ErasureRequest{Status: number}
 
+	status, err := e.brokersStatus(ctx, tags.ErasureRequest{Status: number})
+	if err != nil {
+		return status, err
+	}
+
+	status.Holders = append(status.Holders, e.tableHolders(ctx, number)...)
+	status.Holders = append(status.Holders, e.mirrorHolders(ctx, number, len(status.Unknown) > 0)...)
+	return status, context.Cause(ctx)
+}
+
+// brokersStatus asks every registered broker about its disk.
+func (e *Eraser) brokersStatus(ctx context.Context, call tags.ErasureRequest) (Status, error) {
 	// The first answer is from a broker that has caught up with the metadata, so it names all the others.
 	first, err := e.call(ctx, call)
 	if err != nil {
 		return Status{}, err
 	}
 	if first.Status == nil || first.Status.Orders == 0 {
-		return Status{}, fmt.Errorf("%w %d", ErrUnknownErasure, number)
+		return Status{}, fmt.Errorf("%w %d", ErrUnknownErasure, call.Status)
 	}
 
 	limited, cancel := context.WithTimeout(ctx, statusWait)
@@ -120,9 +131,7 @@ func (e *Eraser) Status(ctx context.Context, number uint64) (Status, error) {
 	}
 	asking.Wait()
 
-	status := combine(first.Status, answers)
-	status.Holders = append(status.Holders, e.tableHolders(ctx, number)...)
-	return status, context.Cause(ctx)
+	return combine(first.Status, answers), context.Cause(ctx)
 }
 
 // combine returns the status of the cluster. answers are those of first.Brokers, in their order.
