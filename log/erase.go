@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -69,6 +70,13 @@ const (
 // Erased returns the id of the last order that this replica has carried out, or 0. A log that was seeded or
 // repaired begins at 0 again.
 func (l *Log) Erased() uint64 { return l.erased.Load() }
+
+// OnErase has an erasure call note with each chosen record, at least once before it removes that record, until cancel is
+// called. A log has one such function, which is the last that it was given. note must not keep the record's bytes.
+func (l *Log) OnErase(note func(segment.Record)) (cancel func()) {
+	l.onErase.Store(&note)
+	return func() { l.onErase.CompareAndSwap(&note, nil) }
+}
 
 // ErasureWait returns what an order waits for. It does not read the disk.
 func (l *Log) ErasureWait(order Erasure) ErasureWait {
@@ -180,6 +188,10 @@ func (l *Log) planErasure(orders []Erasure, with Cleaning) *erasurePass {
 		}
 
 		order.End = l.erasureEndLocked(order)
+		if planted.ErasureIgnoresEnd && order.End > l.start {
+			covered := l.segmentsBelowLocked(order.End)
+			order.End = l.boundsLocked(covered[len(covered)-1]).next
+		}
 		pass.orders = append(pass.orders, order)
 	}
 
@@ -198,6 +210,10 @@ func (p *erasurePass) run() error {
 	}
 
 	for _, s := range p.segments {
+		if planted.ErasureSkipsRewritten && s.compacted {
+			continue
+		}
+
 		err := p.findLoss(s)
 		if errors.Is(err, errLoses) {
 			err = p.rewrite(s)
@@ -232,7 +248,14 @@ func (p *erasurePass) filter(h segment.Header, frame []byte) (_ []byte, kept int
 	}
 
 	return segment.Filter(frame, func(r segment.Record) bool {
-		return !slices.ContainsFunc(p.orders, func(e Erasure) bool { return e.chooses(h, r) })
+		if !slices.ContainsFunc(p.orders, func(e Erasure) bool { return e.chooses(h, r) }) {
+			return true
+		}
+
+		if note := p.log.onErase.Load(); note != nil {
+			(*note)(r)
+		}
+		return false
 	})
 }
 

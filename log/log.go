@@ -34,19 +34,20 @@ type Log struct {
 	loadedThrough segment.Index
 
 	// Atomic, or with a leaf lock of their own.
-	fatal        atomic.Pointer[FatalError]  // the first fatal error; it is never cleared
-	stopping     atomic.Bool                 // set by Close to end Reclaim, Compact and Scrub early
-	steps        atomic.Uint64               // see Steps
-	rolls        atomic.Uint64               // see Rolls
-	swaps        atomic.Uint64               // compacted segments swapped in; incremented under mu
-	erased       atomic.Uint64               // see Erased
-	heals        atomic.Uint64               // how often Heal replaced the files of a segment
-	rolling      atomic.Pointer[Rolling]     // see SetRolling
-	lastSeedRead atomic.Pointer[time.Time]   // see LastSeedRead
-	syncing      atomic.Pointer[pendingSync] // see CommitEarly; nil if there is none
-	async        asyncFlush                  // see Options.FlushInterval
-	corrupt      corruptSet                  // the files that Heal must check
-	newestSlot   uint64                      // its number plus 1; TailCache.mu guards it
+	fatal        atomic.Pointer[FatalError]           // the first fatal error; it is never cleared
+	stopping     atomic.Bool                          // set by Close to end Reclaim, Compact and Scrub early
+	steps        atomic.Uint64                        // see Steps
+	rolls        atomic.Uint64                        // see Rolls
+	swaps        atomic.Uint64                        // compacted segments swapped in; incremented under mu
+	erased       atomic.Uint64                        // see Erased
+	onErase      atomic.Pointer[func(segment.Record)] // see OnErase
+	heals        atomic.Uint64                        // how often Heal replaced the files of a segment
+	rolling      atomic.Pointer[Rolling]              // see SetRolling
+	lastSeedRead atomic.Pointer[time.Time]            // see LastSeedRead
+	syncing      atomic.Pointer[pendingSync]          // see CommitEarly; nil if there is none
+	async        asyncFlush                           // see Options.FlushInterval
+	corrupt      corruptSet                           // the files that Heal must check
+	newestSlot   uint64                               // its number plus 1; TailCache.mu guards it
 	// lastLookup is where the last lookup on disk ended, so that the next can continue there.
 	lastLookup struct {
 		sync.Mutex

@@ -68,6 +68,16 @@ func (h *Host) Roll(ctx context.Context, topic segment.TopicID, partition int32,
 	return p.Roll(ctx, marker)
 }
 
+// AppendInspected is for the broker's own use. It appends a batch to a partition that this node leads, if inspect
+// accepts all batches from an offset up to it. It returns the error of inspect, or that of a proposal.
+func (h *Host) AppendInspected(ctx context.Context, topic segment.TopicID, partition int32, frame []byte, from segment.Offset, inspect func(frames []byte) error) error {
+	p, runs := h.inner.Partition(topic, partition)
+	if !runs {
+		return ErrNotLeader
+	}
+	return p.AppendInspected(ctx, frame, from, inspect)
+}
+
 // Handle sets the handler of an RPC method that the layer above replication serves.
 func (h *Host) Handle(method Method, handler Handler) {
 	h.inner.Mux.Handle(method, handler)

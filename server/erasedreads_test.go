@@ -76,18 +76,17 @@ func TestAKeyedTopicServesNoErasedRecord(t *testing.T) {
 		t.Fatalf("the erased key has %q at version %d", value, version)
 	}
 
-	// The key b is written again before anybody reads it.
+	// The key b is absent although no read has led to its record.
 	s.erase("accounts", "b")
-	version, err := accounts.Append(t.Context(), "a", protocol.NoVersion, "a")
+	version, err := accounts.Append(t.Context(), "b", protocol.NoVersion, "b")
 	apitest.Must(t, err)
-	s.produceKeys("accounts", "b")
 
 	var history []int64
 	for message, err := range accounts.History(t.Context(), "b", 0) {
 		apitest.Must(t, err)
 		history = append(history, message.Record.Offset)
 	}
-	if want := []int64{version + 1}; !slices.Equal(history, want) {
+	if want := []int64{version}; !slices.Equal(history, want) {
 		t.Errorf("the history has the versions %v, want %v", history, want)
 	}
 }

@@ -40,7 +40,7 @@ func compactionOf(topic *metadata.Topic, broker *Broker, policy policies.Topic) 
 		n, _ := strconv.ParseInt(get(name), 10, 64)
 		return time.Duration(min(n, forever)) * time.Millisecond
 	}
-	c := &log.Compaction{MinLag: duration(protocol.MinCompactionLagKey), DeleteRetention: duration(protocol.DeleteRetentionKey), MergeBytes: policy.LargestSegment()}
+	c := &log.Compaction{MinLag: duration(protocol.MinCompactionLagKey), DeleteRetention: policy.Tombstones.Age, MergeBytes: policy.LargestSegment()}
 	c.DirtyRatio, _ = strconv.ParseFloat(get("min.cleanable.dirty.ratio"), 64)
 	if math.IsNaN(c.DirtyRatio) { // Kafka accepts it, and no share is ever above it
 		c.DirtyRatio = 1
@@ -53,10 +53,21 @@ func compactionOf(topic *metadata.Topic, broker *Broker, policy policies.Topic) 
 	}
 	if topic.HoldsState() {
 		c.RollBytes, c.DeleteRetention = internalRollBytes, max(c.DeleteRetention, internalTombstones)
-	} else if !broker.isChosen(protocol.DeleteRetentionKey, topic.Configs) {
-		c.ReaderWait = rules.ReaderWait
+	} else {
+		c.ReaderWait = policy.Tombstones.ReaderWait
 	}
 	return c
+}
+
+// tombstoneWaitOf returns the time that a topic's consumers get to read a tombstone.
+func tombstoneWaitOf(topic *metadata.Topic, broker *Broker) policies.TombstoneWait {
+	millis, _ := strconv.ParseInt(topicValue(protocol.DeleteRetentionKey, topic.Configs, broker), 10, 64) // It was checked.
+
+	wait := policies.TombstoneWait{Age: time.Duration(min(millis, forever)) * time.Millisecond}
+	if !broker.isChosen(protocol.DeleteRetentionKey, topic.Configs) {
+		wait.ReaderWait = rules.ReaderWait
+	}
+	return wait
 }
 
 // Policy is [Broker.Policy] in a view, with the rules that depend on the cluster's level.

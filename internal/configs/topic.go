@@ -126,6 +126,7 @@ func (s *Broker) Policy(topic *metadata.Topic) policies.Topic {
 	if policy.Delete && !topic.Keyed() && !s.isChosen(protocol.RetentionMsKey, topic.Configs) {
 		policy.ReaderWait = rules.ReaderWait
 	}
+	policy.Tombstones = tombstoneWaitOf(topic, s)
 	policy.Compaction = compactionOf(topic, s, policy)
 	if topic.Tiered() {
 		tier(&policy, topic, number(protocol.LocalRetentionMsKey), number(protocol.LocalRetentionBytesKey))

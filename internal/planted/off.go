@@ -50,6 +50,11 @@ const (
 	NextAfterClaim    = false
 	PositionFromGroup = false
 
+	ErasureIgnoresEnd     = false
+	ErasureIgnoresTerm    = false
+	ErasureSkipsRewritten = false
+	TombstonesErasedEarly = false
+
 	NoHandOver          = false
 	FinalKeepsPlaintext = false
 

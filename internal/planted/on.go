@@ -11,13 +11,18 @@ func Chosen() bool {
 	return EndlessDeferral || NoCommitClamp || NoSync || CheckBeforeApply || NoIncarnation || NoSeed || NoLeaderSyncWait ||
 		NoJournalSync || NoJournalRelease || NoIdleWake || NoImportGuard || InTransactions() || InShareGroups() || InArchive() ||
 		NoKeyOverlay || NoClaimsAfterLoad || FailedRequestCounted || InCopies() || InMistakes() || SickBrokerLeads ||
-		InStories() || NoHandOver || FinalKeepsPlaintext
+		InErasures() || InStories() || NoHandOver || FinalKeepsPlaintext
 }
 
 // InStories reports whether a bug is enabled that only the stories can show.
 func InStories() bool {
 	return CutOffKeepsClients || WarningsSayWait || RacksNotRestored || SizeWaitsForClock || AbsentReaderPassed ||
 		NextAfterClaim || PositionFromGroup
+}
+
+// InErasures reports whether a bug is enabled that only an erasure can show.
+func InErasures() bool {
+	return ErasureIgnoresEnd || ErasureIgnoresTerm || ErasureSkipsRewritten || TombstonesErasedEarly
 }
 
 // InMistakes reports whether a bug is enabled that only an operator's mistake can show.
@@ -86,6 +91,11 @@ var (
 
 	NextAfterClaim    = chosen == NameNextAfterClaim
 	PositionFromGroup = chosen == NamePositionFromGroup
+
+	ErasureIgnoresEnd     = chosen == NameErasureIgnoresEnd
+	ErasureIgnoresTerm    = chosen == NameErasureIgnoresTerm
+	ErasureSkipsRewritten = chosen == NameErasureSkipsRewritten
+	TombstonesErasedEarly = chosen == NameTombstonesErasedEarly
 
 	NoHandOver          = chosen == NameNoHandOver
 	FinalKeepsPlaintext = chosen == NameFinalKeepsPlaintext

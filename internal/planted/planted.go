@@ -149,6 +149,18 @@ const (
 	NameFinalKeepsPlaintext = "final-keeps-plaintext"
 )
 
+// Names of the bugs in erasures, which the simulator and the stories find.
+const (
+	// NameErasureIgnoresEnd lets an order by key remove later records of that key too.
+	NameErasureIgnoresEnd = "erasure-ignores-end"
+	// NameErasureIgnoresTerm lets an order remove the records that have its offsets after a forced recovery.
+	NameErasureIgnoresTerm = "erasure-ignores-term"
+	// NameErasureSkipsRewritten takes a segment that was rewritten before for clean.
+	NameErasureSkipsRewritten = "erasure-skips-rewritten"
+	// NameTombstonesErasedEarly releases a deferred order without the time for consumers.
+	NameTombstonesErasedEarly = "tombstones-erased-early"
+)
+
 // Names of the bugs in the verdict on a broker.
 const (
 	// NameSickBrokerLeads lets an impaired broker keep its leaderships.

@@ -58,6 +58,8 @@ const (
 	numberRenewShare           number = 46
 	numberLogOut               number = 50
 	numberOrderErasure         number = 51
+	numberDeferErasure         number = 54
+	numberReleaseErasure       number = 55
 )
 
 // Command is a change of the cluster's state. Its fields must not be changed
@@ -121,6 +123,8 @@ var commands = map[number]spec{
 	numberRenewShare:           {1, func() Command { return new(RenewShare) }},
 	numberLogOut:               {1, func() Command { return new(LogOut) }},
 	numberOrderErasure:         {1, func() Command { return new(OrderErasure) }},
+	numberDeferErasure:         {1, func() Command { return new(DeferErasure) }},
+	numberReleaseErasure:       {1, func() Command { return new(ReleaseErasure) }},
 }
 
 // The envelope of a command:

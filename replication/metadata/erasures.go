@@ -14,11 +14,21 @@ const MaxErasureEntries = 1_000_000
 
 // erasures is the list of orders. None is ever removed, since an old disk may return at any time.
 type erasures struct {
-	orders  table[*OrderErasure] // by their places in the list
-	byTopic table[*OrderErasure] // by topic id and place
+	orders   table[*OrderErasure] // by their places in the list
+	byID     table[*OrderErasure]
+	byTopic  table[*topicOrders]
+	deferred table[*OrderErasure] // by their ids
 	// lastNumber is the highest Erasure of the orders, and entries counts against MaxErasureEntries.
 	lastNumber uint64
 	entries    int
+}
+
+// topicOrders is the orders of one topic, as a linked list from the newest to the oldest.
+type topicOrders struct {
+	newest  *OrderErasure
+	earlier *topicOrders
+	// partitions is one more than the highest partition that any of them has.
+	partitions int32
 }
 
 // OrderErasure has the replicas of some partitions remove chosen records. Snapshots have each order, in the same layout.
@@ -91,7 +101,7 @@ func (o *OrderErasure) apply(d *draft) Result {
 		// A snapshot would lose it.
 		return reject(LevelTooLow, "an erasure needs cluster level %d", SafeDefaultsLevel)
 	}
-	if _, isKnown := d.Order(o.ID); isKnown {
+	if d.erasures.knows(o.ID) {
 		return Result{}
 	}
 
@@ -162,8 +172,19 @@ func (o *OrderErasure) entries() int {
 func (e *erasures) add(o *OrderErasure) {
 	place := binary.BigEndian.AppendUint64(nil, uint64(tableSize(e.orders)))
 	e.orders = tablePut(e.orders, place, o)
+	e.byID = tablePut(e.byID, orderKey(o.ID), o)
+
 	for _, t := range o.Topics {
-		e.byTopic = tablePut(e.byTopic, slices.Concat(t.ID[:], place), o)
+		list := &topicOrders{newest: o}
+		if earlier, hasOrders := tableGet(e.byTopic, t.ID[:]); hasOrders {
+			list.earlier = earlier
+			list.partitions = earlier.partitions
+		}
+
+		for _, p := range t.Partitions {
+			list.partitions = max(list.partitions, p.Partition+1)
+		}
+		e.byTopic = tablePut(e.byTopic, t.ID[:], list)
 	}
 
 	e.lastNumber = max(e.lastNumber, o.Erasure)
@@ -188,29 +209,41 @@ func (o *OrderErasure) Part(topic segment.TopicID, partition int32) (ErasedParti
 // HasOrders reports whether an erasure was ever ordered.
 func (v *View) HasOrders() bool { return tableSize(v.erasures.orders) > 0 }
 
+// OrderCount returns the length of the list, which only grows.
+func (v *View) OrderCount() int { return tableSize(v.erasures.orders) }
+
+// OrderedPartitions yields each partition that has an order, and the lower ones of its topic.
+func (v *View) OrderedPartitions() iter.Seq2[segment.TopicID, int32] {
+	return func(yield func(segment.TopicID, int32) bool) {
+		for topic, list := range tableAll(v.erasures.byTopic) {
+			for partition := range list.partitions {
+				if !yield(segment.TopicID(topic), partition) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // Orders yields all orders of erasures, oldest first.
 func (v *View) Orders() iter.Seq[*OrderErasure] { return tableValues(v.erasures.orders) }
 
 // Order returns the order with an id.
 func (v *View) Order(id uint64) (*OrderErasure, bool) {
-	for order := range v.Orders() {
-		if order.ID == id {
-			return order, true
-		}
-	}
-	return nil, false
+	return tableGet(v.erasures.byID, orderKey(id))
 }
 
 // OrdersAfter returns a partition's orders that follow the one with an id, oldest first. If none has that id, it
 // returns them all.
 func (v *View) OrdersAfter(id uint64, topic segment.TopicID, partition int32) (orders []*OrderErasure) {
-	for _, order := range tableUnder(v.erasures.byTopic, topic[:]) {
-		if order.ID == id {
-			orders = nil
-		} else if _, isCovered := order.Part(topic, partition); isCovered {
-			orders = append(orders, order)
+	list, _ := tableGet(v.erasures.byTopic, topic[:])
+	for ; list != nil && list.newest.ID != id; list = list.earlier {
+		if _, isCovered := list.newest.Part(topic, partition); isCovered {
+			orders = append(orders, list.newest)
 		}
 	}
+
+	slices.Reverse(orders)
 	return orders
 }
 

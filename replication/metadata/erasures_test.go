@@ -48,3 +48,47 @@ func TestTheListOfErasures(t *testing.T) {
 		}
 	}
 }
+
+func TestADeferredOrderJoinsTheListWhenItIsReleased(t *testing.T) {
+	m := trio(t)
+	m.want(OK, create("a", 1, 1, 2, 3))
+	m.want(OK, &SetLevel{Level: SafeDefaultsLevel})
+	topic, _ := m.View().TopicNamed("a")
+
+	wantList := func(want ...uint64) {
+		t.Helper()
+		if err := m.Restore(bytes.NewReader(m.bytes())); err != nil {
+			t.Fatal(err)
+		}
+
+		var ids []uint64
+		for _, order := range m.View().OrdersAfter(0, topic.ID, 0) {
+			ids = append(ids, order.ID)
+		}
+		if !slices.Equal(ids, want) {
+			t.Errorf("the list has the orders %v, want %v", ids, want)
+		}
+	}
+
+	// Tombstones must not go unless the records before them are ordered.
+	deferred := &DeferErasure{*orderFor(topic, 8, 9)}
+	m.want(Malformed, deferred)
+	deferred.Order.Erasure = 1
+	m.want(Malformed, deferred)
+
+	m.want(OK, orderFor(topic, 7))
+	m.want(OK, deferred)
+	m.want(OK, orderFor(topic, 6))
+	wantList(7, 6)
+
+	for range 2 {
+		m.want(OK, &ReleaseErasure{ID: 8, Time: 5})
+		m.want(OK, deferred)
+	}
+	wantList(7, 6, 8)
+
+	released, _ := m.View().Order(8)
+	if left := slices.Collect(m.View().DeferredOrders()); len(left) > 0 || released.Erasure != 1 || released.Time != 5 {
+		t.Errorf("the released order is %+v, and %d are deferred", released, len(left))
+	}
+}

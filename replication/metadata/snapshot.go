@@ -32,7 +32,7 @@ import (
 //	| version 15: i32 first level, events as in codeEvent
 //	| version 16: members of groups as in codeMember, which version 17 extends
 //	| version 20: logouts as in LogOut, i64 time of the logout of all
-//	| version 22: orders as in OrderErasure, oldest first
+//	| version 22: orders as in OrderErasure, oldest first | deferred orders
 const (
 	snapshotMagic   = "MRMETA\x00\x00"
 	snapshotVersion = 22 // the newest
@@ -142,6 +142,7 @@ type snapshotBody struct {
 	logouts        []LogOut
 	logoutOfAll    int64
 	orders         []OrderErasure
+	deferredOrders []OrderErasure
 }
 
 func (p *snapshotBody) code(c *coder) {
@@ -197,6 +198,7 @@ func (p *snapshotBody) code(c *coder) {
 	}
 	if c.version >= 22 {
 		list(c, &p.orders, orderErasureSize, func(c *coder, o *OrderErasure) { o.fields(c) })
+		list(c, &p.deferredOrders, orderErasureSize, func(c *coder, o *OrderErasure) { o.fields(c) })
 	}
 }
 
@@ -208,6 +210,9 @@ func (v *View) snapshotBody() snapshotBody {
 		logouts: slices.Collect(tableValues(v.logouts.byName)), logoutOfAll: v.logouts.ofAll}
 	for order := range v.Orders() {
 		p.orders = append(p.orders, *order)
+	}
+	for order := range v.DeferredOrders() {
+		p.deferredOrders = append(p.deferredOrders, *order)
 	}
 	for b := range tableValues(v.brokers) {
 		p.brokers = append(p.brokers, *b)
@@ -295,6 +300,9 @@ func (p *snapshotBody) view() (*View, error) {
 	}
 	for i := range p.orders {
 		d.erasures.add(&p.orders[i])
+	}
+	for i := range p.deferredOrders {
+		d.erasures.addDeferred(&p.deferredOrders[i])
 	}
 	d.logouts.ofAll = p.logoutOfAll
 	if tableSize(d.logouts.byName) != len(p.logouts) {

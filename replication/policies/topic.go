@@ -27,11 +27,21 @@ type Topic struct {
 	ReaderWait time.Duration
 	// Compaction is nil unless the topic is compacted (cleanup.policy).
 	Compaction *log.Compaction
+	// Tombstones says how long those of an erasure stay, also in a keyed topic that is not compacted.
+	Tombstones TombstoneWait
 	// Local is nil unless the topic is tiered. It then says which records stay on the disks
 	// (local.retention.ms and local.retention.bytes), and the archive applies Retention.
 	Local *log.Retention
 	// Importing lets Local go by timestamps alone, or years of records would have to fit on the disks.
 	Importing bool
+}
+
+// TombstoneWait is the time that consumers get to read a tombstone.
+type TombstoneWait struct {
+	// Age is delete.retention.ms.
+	Age time.Duration
+	// ReaderWait is 0 unless nobody has chosen Age. A tombstone that a known reader has yet to finish then stays up to this age.
+	ReaderWait time.Duration
 }
 
 // ExpiredLocally is log.Log.Expired for Local, which must not be nil.

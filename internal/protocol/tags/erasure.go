@@ -13,6 +13,8 @@ const Erasure uint32 = 10_001
 type ErasureRequest struct {
 	// Check asks any broker whether it would take an order for these topics, by their ids.
 	Check [][16]byte `json:"check,omitempty"`
+	// Tombstones goes to the leader of a compacted topic's partition. It is safe to repeat.
+	Tombstones *ErasureTombstones `json:"tombstones,omitempty"`
 	// Roll goes to a partition's leader, after the end for an order was read, and before the order.
 	Roll []ErasureRoll `json:"roll,omitempty"`
 	// Order goes to any broker. It is safe to repeat.
@@ -21,6 +23,21 @@ type ErasureRequest struct {
 	List bool `json:"list,omitempty"`
 	// Status asks one broker how far it has come with the erasure of this number.
 	Status uint64 `json:"status,omitempty"`
+}
+
+// ErasureTombstones appends tombstones in one batch, unless one of their keys has a value at offset From or later.
+type ErasureTombstones struct {
+	Topic      [16]byte           `json:"topic"`
+	Partition  int32              `json:"partition"`
+	From       int64              `json:"from"`
+	Tombstones []ErasureTombstone `json:"tombstones"`
+}
+
+// ErasureTombstone deletes a key.
+type ErasureTombstone struct {
+	Key []byte `json:"key"`
+	// Schema is the value of the header that names the key's schema, if there is one.
+	Schema []byte `json:"schema,omitempty"`
 }
 
 // ErasureRoll has all replicas of a partition close their segments, so that each can rewrite them by itself.
@@ -38,6 +55,9 @@ type ErasureOrder struct {
 	ID uint64 `json:"id"`
 	// Erasure is the number of the erasure that the order adds to, or 0 for a new one.
 	Erasure uint64 `json:"erasure,omitempty"`
+	// Deferred says that the order has the tombstones that follow the erased records of one topic. The cluster carries
+	// it out once consumers have had their time to read those.
+	Deferred bool `json:"deferred,omitempty"`
 	// Salt is random. Keys has the [ErasureKeyHash] of each chosen key, one after the other.
 	Salt   [16]byte       `json:"salt"`
 	Keys   []byte         `json:"keys,omitempty"`
@@ -80,6 +100,8 @@ type ErasureResponse struct {
 	// Unreadable answers Check with the schedules and retry topics of its topics that the caller may not read, and so
 	// may not know of. A glob stands for the retry topics of one topic, whose names would tell of its groups.
 	Unreadable []string `json:"unreadable,omitempty"`
+	// Changed answers Tombstones if a key has a later value. Nothing was appended then.
+	Changed bool `json:"changed,omitempty"`
 	// Rolls answers Roll, in its order.
 	Rolls []ErasureRolled `json:"rolls,omitempty"`
 	// Erasure answers Order with its erasure's number.
@@ -116,12 +138,20 @@ type ErasureListed struct {
 type ErasureStatus struct {
 	// Orders is how many the broker knows of the erasure. The status of a broker that knows fewer than another is too old.
 	Orders int `json:"orders"`
+	// Tombstones is nil unless the erasure has a deferred order.
+	Tombstones *ErasureTombstoneWait `json:"tombstones,omitempty"`
 	// Brokers are all that are registered, also those that are away or lack the caller's listener.
 	Brokers []int32 `json:"brokers"`
 	// Replicas has those of the erasure's partitions that the broker has, or is to have.
 	Replicas []ErasureReplica `json:"replicas"`
 	// Leftovers are files and directories that no erasure reads, and that only an operator removes.
 	Leftovers []string `json:"leftovers,omitempty"`
+}
+
+// ErasureTombstoneWait says that tombstones stay until Due, and until Deadline while a group has yet to read them.
+type ErasureTombstoneWait struct {
+	Due      time.Time `json:"due"`
+	Deadline time.Time `json:"deadline"`
 }
 
 // ErasureReplica is the state of one replica.

@@ -41,9 +41,11 @@ func (p *Plan) Begin(ctx context.Context) error {
 		p.catchUp,
 		p.settleSchedules,
 		p.catchUp,
+		p.chooseWholeIDs,
 		p.checkChosen,
 		// The tombstones precede the orders, so that no older value is ever a key's last.
 		p.writeTombstones,
+		p.findTombstones,
 	}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
@@ -52,7 +54,7 @@ func (p *Plan) Begin(ctx context.Context) error {
 	}
 
 	touched := p.where(isTouched)
-	return p.give(ctx, slices.Concat(keyOrders(touched), offsetOrders(touched)))
+	return p.give(ctx, slices.Concat(keyOrders(touched), offsetOrders(touched), deferredOrders(touched)))
 }
 
 // catchUp reads what the selected topics have gained. It chooses the scheduled records that were delivered meanwhile,

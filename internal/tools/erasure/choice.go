@@ -60,6 +60,8 @@ type partition struct {
 	records map[int64]*chosen
 	// rows has the last record of each key that is erased whole. Only compacted and keyed topics have any.
 	rows map[string]row
+	// tombstones has the terms of those that a deferred order removes, by their offsets.
+	tombstones map[int64]int32
 }
 
 // chosen is what is kept of a chosen record.
@@ -82,7 +84,7 @@ type row struct {
 func newTopic(listed logreader.Topic, k kind, allowed ops.Operations) *topic {
 	t := &topic{Topic: listed, kind: k, allowed: allowed, keys: map[string]bool{}, origins: map[string]bool{}}
 	for range listed.Leaders {
-		t.partitions = append(t.partitions, &partition{records: map[int64]*chosen{}, rows: map[string]row{}})
+		t.partitions = append(t.partitions, &partition{records: map[int64]*chosen{}, rows: map[string]row{}, tombstones: map[int64]int32{}})
 	}
 	return t
 }
@@ -196,5 +198,12 @@ func (p *partition) unordered() (offsets []int64, term int32) {
 	return offsets, term
 }
 
-// needsMarker reports whether the log would end without a record.
-func (p *partition) needsMarker() bool { return p.records[p.latestEnd-1] != nil && len(p.rows) == 0 }
+// needsMarker reports whether a partition's log may end without a record.
+func (t *topic) needsMarker(index int32) bool {
+	p := t.partitions[index]
+	_, endsInTombstone := p.tombstones[p.latestEnd-1]
+
+	// An id's old tombstones are erased with it, and are not among the chosen records.
+	losesIDs := t.kind == scheduleTopic && len(t.keys) > 0
+	return endsInTombstone || losesIDs || p.records[p.latestEnd-1] != nil
+}

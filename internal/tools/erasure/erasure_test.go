@@ -121,10 +121,14 @@ func TestAKeyThatHasChangedStopsTheErasure(t *testing.T) {
 		if err := plan.Begin(f.ctx); !errors.Is(err, ErrChanged) {
 			t.Errorf("%s: the error is %v", topic, err)
 		}
-		if topic == "keyed" && !errors.Is(plan.writeTombstones(f.ctx), ErrChanged) {
-			t.Error("the tombstone does not expect the version that was shown")
+
+		// This write comes after the last reading.
+		plan = f.plan(f.byKeys(topic, "a"))
+		f.put(topic, "a", "last")
+		if err := plan.writeTombstones(f.ctx); !errors.Is(err, ErrChanged) {
+			t.Errorf("%s: the tombstone after a later write has the error %v", topic, err)
 		}
-		f.wantStored(topic, "0:a=shown", "1:a=later")
+		f.wantStored(topic, "0:a=shown", "1:a=later", "2:a=last")
 	}
 	f.wantNoErasure()
 }
@@ -277,10 +281,15 @@ func TestARecordThatIsDeliveredAfterThePlanIsErased(t *testing.T) {
 func TestAnOpenClaimIsAwaited(t *testing.T) {
 	f := start(t)
 	f.createScheduled("t")
-	f.put("t", "a", "secret")
+	f.schedule("t", "id", "a", "secret", time.Millisecond)
+	f.Read("t", 1)
+
+	// The schedule has the record, its tombstone, the claim, and the claim's tombstone.
+	records := f.Read("__scheduled.t", 4)
 	plan := f.plan(f.byKeys("t", "a"))
 
-	plan.schedules["t"].openClaims[claimKey{0, "\x00\x00\x00\x00\x00"}] = true
+	// The plan is put back to before that last tombstone, as if the claim had just been read.
+	f.check(plan.schedules["t"].take(records[2], matchNothing))
 	ctx, cancel := context.WithTimeout(f.ctx, 5*pause)
 	defer cancel()
 

@@ -114,7 +114,7 @@ func (f *fixture) finish(plan *Plan) {
 
 	status, err := f.eraser.Await(f.ctx, plan.Done.Erasure, func(string) {})
 	f.check(err)
-	if !status.IsClean() {
+	if !status.IsSettled() || len(status.Leftovers) > 0 {
 		f.t.Fatalf("the status is %+v", status)
 	}
 }

@@ -91,7 +91,7 @@ func rollsFor(orders []*order) map[ops.Partition]tags.ErasureRoll {
 	for _, o := range orders {
 		for i, t := range o.topics {
 			for _, p := range o.Topics[i].Partitions {
-				roll := tags.ErasureRoll{Topic: t.ID, Partition: p.Partition, Marker: t.partitions[p.Partition].needsMarker()}
+				roll := tags.ErasureRoll{Topic: t.ID, Partition: p.Partition, Marker: t.needsMarker(p.Partition)}
 				rolls[ops.Partition{Topic: t.Name, Index: p.Partition}] = roll
 			}
 		}
@@ -115,6 +115,10 @@ func (o *order) setTerms(terms map[ops.Partition]int32) {
 
 // markGiven notes that the order's offsets need no other.
 func (o *order) markGiven() {
+	if o.Deferred {
+		return
+	}
+
 	for i, t := range o.topics {
 		for _, p := range o.Topics[i].Partitions {
 			for _, offset := range p.Offsets {

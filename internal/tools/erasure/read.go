@@ -160,6 +160,9 @@ func (p *Plan) choose(t *topic, r *kgo.Record, wholeKey bool) {
 func (p *Plan) readSchedules(ctx context.Context) error {
 	return p.read(ctx, p.scheduleTopics(), everything, func(t *topic, r *kgo.Record) error {
 		s := p.scheduleOf(t)
+		if r.Value == nil {
+			p.noteEndedID(s, r)
+		}
 
 		return s.take(r, func(delivered *kgo.Record) (bool, error) {
 			// As in a search, a key also finds the scheduled record that has it as its id.

@@ -43,6 +43,8 @@ type scheduleState struct {
 
 	// deliveries are the scheduled records that are chosen, here or in the target.
 	deliveries map[delivery]bool
+	// chosenIDs are the ids that have a chosen record.
+	chosenIDs map[string]bool
 	// pending has the version of each id whose last record is chosen.
 	pending map[string]int64
 	// lookalikes has the last record of an id if that only equals a chosen one. While it is pending it is a later
@@ -59,7 +61,7 @@ type claimKey struct {
 
 func newScheduleState(t, target *topic) *scheduleState {
 	return &scheduleState{
-		topic: t, target: target, deliveries: map[delivery]bool{},
+		topic: t, target: target, deliveries: map[delivery]bool{}, chosenIDs: map[string]bool{},
 		pending: map[string]int64{}, lookalikes: map[string]*kgo.Record{}, openClaims: map[claimKey]bool{},
 	}
 }
@@ -82,7 +84,7 @@ func (s *scheduleState) isCopy(r *kgo.Record) bool {
 	return wasScheduled && s.deliveries[d]
 }
 
-// take decides about the schedule's next record. No tombstone is ever chosen, or an id would be pending again.
+// take decides about the schedule's next record. It chooses no tombstone, or an id could be pending again.
 func (s *scheduleState) take(r *kgo.Record, matches matcher) error {
 	if protocol.IsClaim(r.Key) {
 		return s.takeClaim(r, matches)
@@ -92,6 +94,7 @@ func (s *scheduleState) take(r *kgo.Record, matches matcher) error {
 	delete(s.pending, id)
 	if earlier := s.lookalikes[id]; earlier != nil && earlier.Offset < r.Offset {
 		s.chooseRecord(earlier)
+		s.chosenIDs[id] = true
 		delete(s.lookalikes, id)
 	}
 	if r.Value == nil {
@@ -110,6 +113,7 @@ func (s *scheduleState) take(r *kgo.Record, matches matcher) error {
 	case isMatch, isCopy && repeats:
 		s.chooseRecord(r)
 		s.noteDelivered(delivered)
+		s.chosenIDs[id] = true
 		s.pending[id] = r.Offset
 	case isCopy:
 		s.lookalikes[id] = ops.CloneRecord(r)

@@ -130,7 +130,7 @@ func combine(first *tags.ErasureStatus, answers []brokerAnswer) Status {
 		}
 	}
 
-	all := Status{Replicas: []Replica{}, Unknown: []UnknownBroker{}, Leftovers: []Leftover{}, Holders: []Holder{}}
+	all := Status{Replicas: []Replica{}, Unknown: []UnknownBroker{}, Leftovers: []Leftover{}, Holders: tombstoneHolders(first.Tombstones)}
 	for i, answer := range answers {
 		broker := first.Brokers[i]
 		if reason := answer.whyUnknown(orders); reason != "" {

@@ -5,15 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/keyed"
+	"github.com/millrace/millrace/internal/protocol/tags"
 )
 
 // This file writes tombstones.
@@ -21,13 +18,13 @@ import (
 const (
 	// appendsAtOnce bounds the conditional appends that are under way.
 	appendsAtOnce = 16
-	// tombstoneBatchBytes is about how large a batch of tombstones is. A topic may take only small batches.
+	// tombstoneBatchBytes is about how large a batch of tombstones is, and tombstoneOverhead what each adds to its key.
 	tombstoneBatchBytes = 16 << 10
+	tombstoneOverhead   = 10
 )
 
 // writeTombstones gives one to each chosen key that a keyed or compacted topic has.
 func (p *Plan) writeTombstones(ctx context.Context) error {
-	// A keyed topic can still reject its tombstones, so those come first.
 	for _, t := range p.where(func(t *topic) bool { return t.kind == keyedTopic }) {
 		if err := p.deleteKeyed(ctx, t); err != nil {
 			return err
@@ -113,57 +110,49 @@ func (p *Plan) appendAll(ctx context.Context, t *topic, records []conditional, w
 func (p *Plan) deleteCompacted(ctx context.Context, t *topic, index int32) error {
 	left := len(t.partitions[index].rows)
 
-	batch := ops.NewBatch()
+	call := &tags.ErasureTombstones{Topic: t.ID, Partition: index, From: t.partitions[index].latestEnd}
+	size := 0
 	for key, last := range t.partitions[index].rows {
-		tombstone := kmsg.Record{Key: []byte(key)}
+		tombstone := tags.ErasureTombstone{Key: []byte(key)}
 		for _, h := range last.headers {
-			tombstone.Headers = append(tombstone.Headers, kmsg.Header(h))
+			tombstone.Schema = h.Value
 		}
-		ops.AddRecord(&batch, tombstone)
+		call.Tombstones = append(call.Tombstones, tombstone)
 
 		left--
-		if left > 0 && len(batch.Records) < tombstoneBatchBytes {
+		size += len(key) + len(tombstone.Schema) + tombstoneOverhead
+		if left > 0 && size < tombstoneBatchBytes {
 			continue
 		}
 
-		if err := p.produce(ctx, t, index, batch); err != nil {
+		if err := p.sendTombstones(ctx, t, call); err != nil {
 			return err
 		}
-		p.Done.Tombstones += int(batch.NumRecords)
-		batch = ops.NewBatch()
+		p.Done.Tombstones += len(call.Tombstones)
+		call.Tombstones = nil
+		size = 0
 	}
 	return nil
 }
 
-// produce stores a batch of tombstones in a partition. After a failure it may store them twice.
-func (p *Plan) produce(ctx context.Context, t *topic, index int32, batch kmsg.RecordBatch) error {
-	batch.FirstTimestamp = time.Now().UnixMilli()
-	batch.MaxTimestamp = batch.FirstTimestamp
-
-	wasSent := false
+// sendTombstones has a partition's leader store a batch of tombstones, unless a key has got a value since the last
+// reading. After a failure it may store them twice.
+func (p *Plan) sendTombstones(ctx context.Context, t *topic, call *tags.ErasureTombstones) error {
+	var wasSent, isChanged bool
 	send := func(ctx context.Context, leader int32, _ []ops.Partition) []error {
-		partition := kmsg.ProduceRequestTopicPartition{Partition: index, Records: ops.EncodeBatch(&batch)}
-		request := &kmsg.ProduceRequest{
-			Acks: -1, TimeoutMillis: int32(p.eraser.Timeout.Milliseconds() / 2),
-			Topics: []kmsg.ProduceRequestTopic{{Topic: t.Name, TopicID: t.ID, Partitions: []kmsg.ProduceRequestTopicPartition{partition}}},
-		}
-
 		wasSent = true
-		response, err := p.eraser.transport().RequestBroker(ctx, leader, request)
-		if err != nil {
-			return []error{err}
-		}
-
-		topics := response.(*kmsg.ProduceResponse).Topics
-		if len(topics) != 1 || len(topics[0].Partitions) != 1 {
-			return []error{ops.ErrOmitted}
-		}
-		return []error{client.Typed(kerr.ErrorForCode(topics[0].Partitions[0].ErrorCode))}
+		answer, err := p.eraser.callBroker(ctx, leader, tags.ErasureRequest{Tombstones: call})
+		isChanged = answer.Changed
+		return []error{err}
 	}
 
-	err := p.eraser.atLeaders(ctx, []ops.Partition{{Topic: t.Name, Index: index}}, send)
+	err := p.eraser.atLeaders(ctx, []ops.Partition{{Topic: t.Name, Index: call.Partition}}, send)
 	if err != nil && wasSent && mayPass(err) {
 		p.Done.Uncertain = "a tombstone"
+	}
+
+	if isChanged {
+		return changedIn(t.Name)
 	}
 	return err
 }

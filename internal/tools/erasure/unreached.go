@@ -20,7 +20,6 @@ import (
 var alwaysUnreached = []string{
 	"backups, archives, mirrors' copies, Iceberg tables and projections' tables",
 	"what consumers have stored, and dead letters in topics that you may not read",
-	"the key in a tombstone, until compaction or retention removes it",
 }
 
 // Unreached names the places that may still have the records of an erasure, and that it does not change. Those that

@@ -45,4 +45,5 @@ type Metadata interface {
 	View() *metadata.View
 	Watch(chan<- struct{}) (cancel func())
 	CaughtUp(context.Context) error
+	Change(context.Context, metadata.Command) (metadata.Result, uint64, error)
 }

@@ -4,14 +4,17 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
+	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/replication/internal/partition/replica"
 	"github.com/millrace/millrace/replication/internal/storage/journal"
 	"github.com/millrace/millrace/replication/metadata"
@@ -82,10 +85,12 @@ func (e *Eraser) Run(ctx context.Context) {
 	changed := make(chan struct{}, 1)
 	defer meta.Watch(changed)()
 
-	for {
-		// Without any order, nothing but the metadata can bring work.
-		var next <-chan time.Time
-		if view := meta.View(); view.HasOrders() {
+	// A new order brings work at once. A replica that is new, or has got a snapshot, is found by the next round.
+	var next <-chan time.Time
+	orders := 0
+	for isDue := false; ; {
+		if view := meta.View(); isDue || view.OrderCount() != orders {
+			orders = view.OrderCount()
 			next = time.After(e.round(ctx, view))
 		}
 
@@ -93,7 +98,9 @@ func (e *Eraser) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-changed:
+			isDue = false
 		case <-next:
+			isDue = true
 		}
 	}
 }
@@ -138,9 +145,14 @@ func (e *Eraser) blankDeparted() error {
 // findJobs returns the replicas that have orders left, and forgets all others.
 func (e *Eraser) findJobs(view *metadata.View) (jobs []*erasureJob) {
 	pending := map[*replica.Replica]erasureProgress{}
-	for _, p := range e.cleaner.config.Replicas.All() {
+	for topic, partition := range view.OrderedPartitions() {
+		p, runs := e.cleaner.config.Replicas.Get(transport.GroupID{Topic: topic, Partition: partition})
+		if !runs {
+			continue
+		}
+
 		l := p.Log()
-		orders := view.OrdersAfter(l.Erased(), p.ID().Topic, p.ID().Partition)
+		orders := view.OrdersAfter(l.Erased(), topic, partition)
 		if len(orders) == 0 || p.Failed() != nil {
 			continue
 		}
@@ -168,6 +180,9 @@ func (e *Eraser) remember(job *erasureJob) {
 // boundsOf returns an order for a replica, without its keys.
 func boundsOf(order *metadata.OrderErasure, p *replica.Replica) log.Erasure {
 	part, _ := order.Part(p.ID().Topic, p.ID().Partition)
+	if planted.ErasureIgnoresTerm {
+		part.Term = math.MaxInt32
+	}
 	return log.Erasure{ID: order.ID, End: part.End, Term: part.Term, Offsets: part.Offsets}
 }
 

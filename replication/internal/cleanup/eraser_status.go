@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/log"
@@ -40,7 +41,7 @@ func (e *Eraser) Status(view *metadata.View, number uint64) (tags.ErasureStatus,
 		return tags.ErasureStatus{}, err
 	}
 
-	var status tags.ErasureStatus
+	status := tags.ErasureStatus{Tombstones: e.tombstoneWait(view, number)}
 	names := map[transport.GroupID]string{}
 	for order := range view.Orders() {
 		if order.Erasure != number {
@@ -82,6 +83,22 @@ func (e *Eraser) Status(view *metadata.View, number uint64) (tags.ErasureStatus,
 	status.Leftovers = append(status.Leftovers, quarantined...)
 	slices.Sort(status.Leftovers)
 	return status, err
+}
+
+// tombstoneWait returns until when an erasure's last tombstones stay, or nil if it has no deferred order.
+func (e *Eraser) tombstoneWait(view *metadata.View, number uint64) *tags.ErasureTombstoneWait {
+	var dues, deadlines []time.Time
+	for _, d := range e.cleaner.config.Policies.deferrals(view) {
+		if d.order.Erasure == number {
+			dues = append(dues, d.due.UTC())
+			deadlines = append(deadlines, d.deadline.UTC())
+		}
+	}
+
+	if len(dues) == 0 {
+		return nil
+	}
+	return &tags.ErasureTombstoneWait{Due: slices.MaxFunc(dues, time.Time.Compare), Deadline: slices.MaxFunc(deadlines, time.Time.Compare)}
 }
 
 // replicaDirs returns the directory of each replica that is on the disk.

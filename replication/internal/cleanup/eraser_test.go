@@ -3,6 +3,7 @@ package cleanup_test
 import (
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -236,4 +237,39 @@ func (c *erasing) writeThroughJournal(busy *metadata.Topic) {
 	if !slices.ContainsFunc(c.filesWithKey(1), func(name string) bool { return strings.HasSuffix(name, "journal") }) {
 		c.Fatalf("the key is only in %v", c.filesWithKey(1))
 	}
+}
+
+func TestAnInspectedAppendSeesEachEarlierBatchOfABusyLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newErasing(t, 3)
+		leader := c.Leader(c.topic, 0)
+		batchOf := func(key string) []byte {
+			return segment.Build([]segment.Record{{Key: []byte(key)}}, segment.BuildOptions{})
+		}
+
+		// Whenever the log has been inspected, a producer tries to get ahead.
+		var producers sync.WaitGroup
+		var inspected segment.Offset
+		inspect := func(frames []byte) error {
+			for len(frames) > 0 {
+				header, err := segment.DecodeHeader(frames)
+				testutil.Must(t, err)
+				inspected += segment.Offset(header.NumRecords)
+				frames = frames[header.FrameSize():]
+			}
+
+			producers.Go(func() { leader.Propose(c.Context(), batchOf("other"), replica.Guard{}) })
+			synctest.Wait()
+			return nil
+		}
+
+		testutil.Must(t, leader.AppendInspected(c.BoundedContext(), batchOf("mine"), 0, inspect))
+		producers.Wait()
+		time.Sleep(time.Second)
+
+		c.wantKeys(1, "a customer-7 b customer-7 other mine other")
+		if inspected != 5 {
+			t.Errorf("%d records were inspected, want the 5 before the batch", inspected)
+		}
+	})
 }

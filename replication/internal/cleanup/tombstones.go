@@ -2,14 +2,13 @@ package cleanup
 
 import (
 	"context"
-	"maps"
 
 	"github.com/millrace/millrace/replication/internal/network/transport"
 	"github.com/millrace/millrace/segment"
 )
 
 // checkTombstones finds out which of the expired tombstones on this node no reader needs. Each replica
-// compacts by itself, so followers ask too.
+// compacts by itself, so followers ask too. It also releases the deferred orders whose tombstones none needs.
 func (r *Retention) checkTombstones(ctx context.Context) {
 	c := &r.config
 	now, steady := c.Clock.Steady()
@@ -32,10 +31,28 @@ func (r *Retention) checkTombstones(ctx context.Context) {
 		}
 	}
 
+	due := r.dueDeferrals(ctx, now)
+	for _, d := range due {
+		if now.Before(d.deadline) {
+			expiries = append(expiries, d.expiries()...)
+		}
+	}
+
+	var read map[transport.GroupID]segment.Offset
 	if c.TombstoneReaders != nil {
-		maps.Copy(finished, c.TombstoneReaders.Limits(ctx, now, expiries))
+		read = c.TombstoneReaders.Limits(ctx, now, mergeExpiries(expiries))
+	}
+
+	for id, offset := range read {
+		finished[id] = max(finished[id], offset)
 	}
 	r.finished.Store(&finished)
+
+	for _, d := range due {
+		if !d.isNeeded(now, read) {
+			r.release(ctx, d, now)
+		}
+	}
 }
 
 // Finished returns the offset below which no reader needed a partition's tombstones at the last check.

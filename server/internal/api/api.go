@@ -160,7 +160,7 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 	d.audit = newAudit(deps, creator)
 	d.authorizer, d.meta = newAuthorizer(deps, d.audit.Denial), meta
 	d.registry = registry.New(registry.Deps{Meta: meta, Authorizer: d.authorizer, Configs: live, Logger: logger})
-	d.erasures = &erasureHandler{meta: meta, router: router, archive: deps.Archive, erasures: deps.Erasures}
+	d.erasures = &erasureHandler{meta: meta, router: router, archive: deps.Archive, erasures: deps.Erasures, clock: deps.Clock}
 	nextConnection := func() uint64 { return d.accepted.Load() + 1 }
 	d.groups = newGroupHandlers(deps, meta, rpc, nextConnection)
 	d.transactions = newTransactionHandlers(deps, meta, creator, rpc, nextConnection)

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/rules"
+	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/apierror"
@@ -34,6 +35,8 @@ const (
 type Erasures interface {
 	// Roll has all replicas of a partition that this broker leads seal their active segment, and returns the term.
 	Roll(ctx context.Context, topic segment.TopicID, partition int32, marker bool) (segment.Term, error)
+	// AppendInspected appends a batch if inspect accepts all batches from an offset up to it.
+	AppendInspected(ctx context.Context, topic segment.TopicID, partition int32, frame []byte, from segment.Offset, inspect func(frames []byte) error) error
 	// ErasureStatus returns how far this broker has come with an erasure.
 	ErasureStatus(view *metadata.View, number uint64) (tags.ErasureStatus, error)
 }
@@ -44,6 +47,7 @@ type erasureHandler struct {
 	router   *routing.Router
 	archive  *archiver.Admin
 	erasures Erasures
+	clock    replication.Clock
 }
 
 // erasureCallIn returns the call that a request carries, or nil.
@@ -90,6 +94,8 @@ func (h *erasureHandler) answer(ctx context.Context, r *request, content []byte)
 	switch {
 	case len(call.Check) > 0:
 		answer, failure = h.check(r, view, call.Check)
+	case call.Tombstones != nil:
+		answer.Changed, failure = h.writeTombstones(ctx, r, view, call.Tombstones)
 	case len(call.Roll) > 0:
 		answer.Rolls = h.rollAll(ctx, r, view, call.Roll)
 	case call.Order != nil:
@@ -209,7 +215,7 @@ func (h *erasureHandler) order(ctx context.Context, r *request, view *metadata.V
 		return 0, apierror.New(kerr.InvalidRequest, "the hashes of the keys are malformed")
 	}
 
-	order := &metadata.OrderErasure{ID: asked.ID, Erasure: asked.Erasure, Time: time.Now().UnixMilli(), Salt: asked.Salt}
+	order := &metadata.OrderErasure{ID: asked.ID, Erasure: asked.Erasure, Time: h.clock.Now().UnixMilli(), Salt: asked.Salt}
 	for hash := range slices.Chunk(asked.Keys, hashBytes) {
 		order.Keys = append(order.Keys, [hashBytes]byte(hash))
 	}
@@ -227,11 +233,21 @@ func (h *erasureHandler) order(ctx context.Context, r *request, view *metadata.V
 		order.Topics = append(order.Topics, part)
 	}
 
+	if asked.Deferred {
+		if _, err := h.meta.changeEverywhere(ctx, &metadata.DeferErasure{Order: *order}); err != nil {
+			return 0, apierror.FromChange(err)
+		}
+		return order.Erasure, nil
+	}
+
 	if _, err := h.meta.changeEverywhere(ctx, order); err != nil {
 		return 0, apierror.FromChange(err)
 	}
 
-	stored, _ := h.meta.View().Order(order.ID)
+	stored, isListed := h.meta.View().Order(order.ID)
+	if !isListed {
+		return 0, apierror.New(kerr.InvalidRequest, "a deferred order has the same id")
+	}
 	return stored.Erasure, nil
 }
 
@@ -267,10 +283,15 @@ func topicNames(view *metadata.View, order *tags.ErasureOrder) (names []string) 
 // listOrders describes the orders, as far as the caller may read their topics.
 func listOrders(r *request, view *metadata.View) (all []tags.ErasureListed) {
 	for order := range view.Orders() {
-		listed := tags.ErasureListed{Erasure: order.Erasure, Time: time.UnixMilli(order.Time).UTC(), Keys: len(order.Keys)}
+		listed := tags.ErasureListed{Erasure: order.Erasure, Time: time.UnixMilli(order.Time).UTC()}
 		for _, t := range order.Topics {
 			if !r.client.caller.MayRead(view, t.Name, segment.TopicID{}) {
 				continue
+			}
+
+			// The keys of a schedule are the ids of its records, and not keys that the user has chosen.
+			if _, isSchedule := protocol.ScheduleTarget(t.Name); !isSchedule {
+				listed.Keys = len(order.Keys)
 			}
 
 			listed.Topics = append(listed.Topics, t.Name)

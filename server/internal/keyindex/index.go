@@ -31,6 +31,7 @@ type Log interface {
 	HighWatermark() segment.Offset
 	StartOffset() segment.Offset
 	Erased() uint64
+	OnErase(note func(segment.Record)) (cancel func())
 	Subscribe(ch chan<- struct{}) (cancel func())
 }
 
@@ -98,6 +99,7 @@ func (x *Index) run(ctx context.Context, logger *slog.Logger) {
 	defer func() { x.budget.used.Add(-x.counted.Load()) }()
 	changed, tick := make(chan struct{}, 1), time.Tick(pollInterval)
 	defer x.log.Subscribe(changed)()
+	defer x.log.OnErase(x.forget)()
 	for failed := false; ctx.Err() == nil; {
 		err := x.follow(ctx)
 		switch {
@@ -130,6 +132,20 @@ func (x *Index) update(change func()) {
 	x.budget.used.Add(bytes - x.counted.Swap(bytes))
 	close(x.moved)
 	x.moved = make(chan struct{})
+}
+
+// forget takes a record that is about to be erased. If that is its key's last, the key is absent from now on.
+func (x *Index) forget(r segment.Record) {
+	if r.Key == nil {
+		return
+	}
+
+	key := hashOf(r.Key)
+	x.update(func() {
+		if x.table.version(key, 0) == r.Offset {
+			x.table.add(&entry{timer: timer{key: key}, tombstone: true})
+		}
+	})
 }
 
 // sweep does one step of freeing what the log start has passed, and reports whether there was one.

@@ -32,6 +32,8 @@ type memoryLog struct {
 
 func (l *memoryLog) Erased() uint64 { return l.erased }
 
+func (l *memoryLog) OnErase(func(segment.Record)) func() { return func() {} }
+
 func (l *memoryLog) HighWatermark() segment.Offset    { return l.end }
 func (l *memoryLog) StartOffset() segment.Offset      { return l.start }
 func (l *memoryLog) Subscribe(chan<- struct{}) func() { return func() {} }

@@ -106,8 +106,8 @@ func (x *Index) reading(ctx context.Context, read func(start segment.Offset) err
 // explain returns the error for a record that the index has and the log lacks. If an erasure may have removed
 // the record, it has the index built anew.
 //
-// An erasure alone does not do that, since writers wait while an index loads. Erased keys usually have a
-// tombstone, and then nothing in the index leads to their records.
+// An erasure alone does not do that, since writers wait while an index loads. It forgets the keys that are
+// erased whole, so only the history of a key that was written again leads to such a record.
 func (x *Index) explain(missing missingError) error {
 	if x.Erased() == x.erasedAtStart {
 		return missing

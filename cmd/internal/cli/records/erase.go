@@ -287,5 +287,10 @@ func (o *eraseOptions) carryOut(ctx context.Context, eraser *erasure.Eraser, pla
 	if err != nil || out.Status == nil {
 		return err
 	}
+
+	// What expires by itself can take days, and only erase status waits for that.
+	if len(out.Status.Leftovers) == 0 {
+		return nil
+	}
 	return out.Status.exit()
 }

@@ -36,6 +36,9 @@ type Leadership struct {
 // It must have no exported fields, embedded or not: replication.Partition is defined as this type
 // and would publish them.
 type Replica struct {
+	// resumed is closed at the end of a pause of the proposals, and nil without one.
+	resumed atomic.Pointer[chan struct{}]
+
 	// Set by Start and constant afterwards.
 	config    Config
 	openedAt  segment.Offset
@@ -166,6 +169,12 @@ func (p *Replica) Failed() error {
 // error is reported through the returned proposal; vfs.ErrNoSpace is a definite but temporary
 // rejection (see admit).
 func (p *Replica) Propose(ctx context.Context, frame []byte, guard Guard) *Proposal {
+	p.awaitResumed(ctx)
+	return p.propose(ctx, frame, guard)
+}
+
+// propose is Propose, also during a pause.
+func (p *Replica) propose(ctx context.Context, frame []byte, guard Guard) *Proposal {
 	header, err := segment.DecodeHeader(frame)
 	if err != nil {
 		return failedProposal(err)

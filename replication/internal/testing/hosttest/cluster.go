@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/internal/testing/crashfs"
 	"github.com/millrace/millrace/internal/testing/metamodel"
 	"github.com/millrace/millrace/internal/testing/transporttest"
+	"github.com/millrace/millrace/replication/internal/cleanup"
 	"github.com/millrace/millrace/replication/internal/host"
 	"github.com/millrace/millrace/replication/internal/identity/datadir"
 	"github.com/millrace/millrace/replication/internal/raftadapter/raftutil"
@@ -35,6 +36,7 @@ type Cluster struct {
 	reserve           int64
 	Scrub             policies.Scrub
 	Rebalance         policies.Rebalance
+	TombstoneReaders  cleanup.Readers
 }
 
 // Node is a disk, and the host that runs on it, if any.
@@ -106,9 +108,9 @@ func (n *Node) TryStart(changes ...func(*host.Config)) error {
 		MetaStores: func(fsys vfs.FS, dir string) (datadir.MetaStores, error) { return metamodel.Open(fsys, dir) },
 		Timings:    t.timings, Balance: t.Balance, Rebalance: t.Rebalance, Scrub: t.Scrub, DiskReserve: t.reserve,
 		RetentionInterval: t.RetentionInterval, RetentionWait: t.RetentionWait,
-		LookInterval: t.LookInterval,
-		Logger:       n.Logger(),
-		Fatal:        func(err error) { t.Logf("node %d: fatal: %v", n.ID, err) },
+		LookInterval: t.LookInterval, TombstoneReaders: t.TombstoneReaders,
+		Logger: n.Logger(),
+		Fatal:  func(err error) { t.Logf("node %d: fatal: %v", n.ID, err) },
 	}
 	if policy := t.Policy; policy != nil {
 		config.Policy = func(_ *metadata.View, topic *metadata.Topic) policies.Topic { return policy(topic) }

@@ -81,6 +81,11 @@ func (c *Caller) EraseFrom(topic *metadata.Topic) *apierror.Error {
 	return nil
 }
 
+// DeleteKeysOf checks what an erasure's tombstones need beyond EraseFrom.
+func (c *Caller) DeleteKeysOf(topic *metadata.Topic) *apierror.Error {
+	return c.resolved(acl.Write, topic.Name, topic.ID)
+}
+
 // ReadTopic is WriteTopic for Read. Only the connection's writer may call it.
 func (c *Caller) ReadTopic(view *metadata.View, name string, id segment.TopicID) *apierror.Error {
 	return c.cached(&c.reads, acl.Read, view, name, id)
