@@ -229,27 +229,78 @@ func TestRepairAroundAnErasedSegment(t *testing.T) {
 	}
 }
 
+// erasureOf returns the operation that carries out some orders, after which no file has the key secret and some offsets are left.
+func erasureOf(t *testing.T, b *table, orders []Erasure, left ...segment.Offset) *operation {
+	last := orders[len(orders)-1].ID
+
+	judge := func(l *Log, done bool) error {
+		isClean := len(filesWith(t, l, "secret")) == 0
+		if done && l.Erased() != last || l.Erased() == last && !isClean {
+			return fmt.Errorf("it is at order %d, and clean: %v", l.Erased(), isClean)
+		}
+
+		if err := applyAll(l); err != nil {
+			return err
+		}
+		if err := checkNoValueReturns(b, l); err != nil {
+			return err
+		}
+
+		if err := errors.Join(l.Erase(orders, b.with), sound(t, l)); err != nil {
+			return err
+		}
+		got, err := b.offsetsIn(l)
+		if err != nil || !slices.Equal(got, left) {
+			return fmt.Errorf("left are %v: %v", got, err)
+		}
+		return nil
+	}
+	return &operation{run: func() error { return b.erase(orders...) }, judge: judge}
+}
+
+// checkNoValueReturns fails if a log has lost a tombstone, and still has an earlier record of its key.
+func checkNoValueReturns(b *table, l *Log) error {
+	offsets, err := b.offsetsIn(l)
+	for _, r := range b.history {
+		isEarlier := func(offset segment.Offset) bool {
+			return offset < r.Offset && bytes.Equal(b.history[offset].Key, r.Key)
+		}
+		if r.Value == nil && !slices.Contains(offsets, r.Offset) && slices.ContainsFunc(offsets, isEarlier) {
+			return fmt.Errorf("the offsets %v lack the tombstone at %d, and have an older value", offsets, r.Offset)
+		}
+	}
+	return err
+}
+
 func TestCrashInErasure(t *testing.T) {
 	enumerate(t, "erasure", scenes{
 		"a segment in the middle": func(t *testing.T, disk *crashfs.FS) *operation {
 			b, order := erasingInTheMiddle(t, disk)
+			return erasureOf(t, b, []Erasure{order}, 0, 1, 2, 4, 6)
+		},
+		"a segment that was erased from before": func(t *testing.T, disk *crashfs.FS) *operation {
+			b, order := erasingInTheMiddle(t, disk)
+			earlier := b.orderByKey(6, "a")
+			must(t, b.erase(earlier))
+			return erasureOf(t, b, []Erasure{earlier, order}, 1, 4, 6)
+		},
+		"a value and its tombstone": func(t *testing.T, disk *crashfs.FS) *operation {
+			b := newTable(t, disk)
+			b.seal("secret=1 a=1")
+			values := b.orderByKey(1, "secret")
+			b.seal("secret b=1")
 
-			judge := func(l *Log, done bool) error {
-				isClean := len(filesWith(t, l, "secret")) == 0
-				if done && l.Erased() != order.ID || l.Erased() > 0 && !isClean {
-					return fmt.Errorf("it is at order %d, and clean: %v", l.Erased(), isClean)
-				}
+			tombstone := Erasure{ID: 2, End: 3, Term: b.term, Offsets: []segment.Offset{2}}
+			return erasureOf(t, b, []Erasure{values, tombstone}, 1, 3)
+		},
+		"offsets that a forced recovery has used again": func(t *testing.T, disk *crashfs.FS) *operation {
+			b := newTable(t, disk)
+			b.write(segment.BuildOptions{}, "secret=1 a=1")
+			order := Erasure{ID: 1, End: 10, Term: b.term, Offsets: []segment.Offset{0, 2, 9}}
 
-				if err := errors.Join(applyAll(l), l.Erase([]Erasure{order}, b.with), sound(t, l)); err != nil {
-					return err
-				}
-				got, err := b.offsetsIn(l)
-				if err != nil || !slices.Equal(got, []segment.Offset{0, 1, 2, 4, 6}) {
-					return fmt.Errorf("left are %v: %v", got, err)
-				}
-				return nil
-			}
-			return &operation{run: func() error { return b.erase(order) }, judge: judge}
+			b.term++
+			b.seal("b=1", "c=1")
+			return erasureOf(t, b, []Erasure{order}, 1, 2, 3)
 		},
 	})
 }

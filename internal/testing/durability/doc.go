@@ -40,6 +40,7 @@
 //	KY  conditional appends and reads by key are linearizable; see keyedload
 //	SC  a scheduled record arrives once and never early, and a canceled one never
 //	PR  a projection's table is the fold of its source's committed records; see package stories
+//	ER  an erasure removes the chosen records from all files, and no others; see packages simulation and stories
 //
 // [Ledger.Check] reads a replica's segment files directly, so that it also sees what no consumer
 // receives. [Faults] collects the violations.

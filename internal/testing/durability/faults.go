@@ -25,6 +25,7 @@ const (
 	KY Mark = "KY"
 	SC Mark = "SC"
 	PR Mark = "PR"
+	ER Mark = "ER"
 	// CE is any other violation: an error that no client should get, or a broker that exits
 	// unexpectedly.
 	CE Mark = "CE"

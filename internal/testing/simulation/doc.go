@@ -21,6 +21,10 @@
 // Two thirds of the runs with whole brokers also have package keyedload: conditional appends, reads
 // by key, and schedules that are compacted all the time (properties KY and SC).
 //
+// Three of seven runs without whole brokers have a topic that is erased from, by keys and by offsets. Some of those
+// orders have an earlier term than their offsets, as after a forced recovery. Each replica must keep all other records,
+// and in the end no file may have a chosen one (property ER).
+//
 // # The faults
 //
 // The nemesis crashes one node, two, or all at once: the machine loses or tears its unsynced data,

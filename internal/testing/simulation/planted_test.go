@@ -43,10 +43,15 @@ func TestPlantedBugIsFound(t *testing.T) {
 		mark = durability.KY
 	} else if planted.NoClaimsAfterLoad {
 		mark = durability.SC
+	} else if planted.InErasures() {
+		mark = durability.ER
 	}
 	first := max(1, *seedFlag)
 	for i := range uint64(enoughForBugs) {
-		if mark != "" && !transactional(first+i) || mark != "" && archived(first+i) != planted.InArchive() {
+		if mark == durability.ER && !erasing(first+i) {
+			continue
+		}
+		if mark != "" && mark != durability.ER && (!transactional(first+i) || archived(first+i) != planted.InArchive()) {
 			continue
 		}
 		if (mark == durability.KY || mark == durability.SC) && !keyed(first+i) {

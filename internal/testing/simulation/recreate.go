@@ -24,6 +24,8 @@ type topicInstance struct {
 	topic *metadata.Topic
 	sent  map[string]bool  // every value that was proposed to it
 	acked map[int64]string // by offset
+	// isErased says that an order may have its first record.
+	isErased bool
 }
 
 // recreate deletes recreatedTopic, if it exists, and creates it again, possibly while a node is
@@ -58,6 +60,9 @@ func (m *nemesis) deleteRecreated() bool {
 	if !m.recreated.checked(m.cluster, checkTimeout) {
 		m.trace.add("%s stays: nobody leads it", recreatedTopic)
 		return false
+	}
+	if m.recreated != nil {
+		m.eraseRecreated()
 	}
 	return m.change(func(v *metadata.View) metadata.Command {
 		t, ok := v.TopicNamed(recreatedTopic)
@@ -144,6 +149,9 @@ func (l *topicInstance) shown(c *cluster, n *node, r *replication.Partition, end
 		records, next, err := readSome(r, from, end)
 		if err != nil || next <= from {
 			return false
+		}
+		if len(records) < int(next-from) && !l.isErased {
+			c.faults.Add(durability.ER, "%s: %s lacks a record below offset %d, and only an earlier topic of that name was erased", recreatedTopic, n, next)
 		}
 		for _, record := range records {
 			value, at := string(record.Value), int64(record.Offset)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -107,6 +108,9 @@ func (s *simulation) finish(err error) *Result {
 			r.Steps[string(move)] = n
 		}
 	}
+	if s.erasures != nil {
+		maps.Copy(r.Steps, s.erasures.given)
+	}
 	if s.queue != nil {
 		r.Queue = s.queue.Counts()
 	}
@@ -149,21 +153,22 @@ func (r *Result) judgePositions() {
 
 // simulation is one run.
 type simulation struct {
-	seed    uint64
-	rng     *rand.Rand
-	trace   *trace
-	faults  *durability.Faults
-	ledger  *durability.Ledger
-	cluster *cluster
-	load    *load
-	table   *table              // nil in a run without compaction
-	imports *imports            // nil in a run without them
-	queue   *queueload.Load     // nil unless the nodes are whole brokers
-	keyed   *keyedload.Load     // nil in a run without it
-	archive *archivecheck.Check // nil unless they have an archive
-	steps   map[string]int      // counts the injected faults by name
-	holders [][]*node           // by partition: the nodes that have a replica at the end
-	logs    string
+	seed     uint64
+	rng      *rand.Rand
+	trace    *trace
+	faults   *durability.Faults
+	ledger   *durability.Ledger
+	cluster  *cluster
+	load     *load
+	table    *table              // nil in a run without compaction
+	erasures *erasures           // nil in a run without them
+	imports  *imports            // nil in a run without them
+	queue    *queueload.Load     // nil unless the nodes are whole brokers
+	keyed    *keyedload.Load     // nil in a run without it
+	archive  *archivecheck.Check // nil unless they have an archive
+	steps    map[string]int      // counts the injected faults by name
+	holders  [][]*node           // by partition: the nodes that have a replica at the end
+	logs     string
 }
 
 // run starts a cluster and its load, injects faults, heals them, and verifies the result.
@@ -250,6 +255,11 @@ func (s *simulation) createOthers() error {
 	if s.cluster.whole {
 		return errors.Join(s.startTransactions(), s.startQueue(), s.startKeyed(), s.startArchive())
 	}
+	if erasing(s.seed) {
+		if err := s.startErasures(); err != nil {
+			return err
+		}
+	}
 	if s.seed%7 == 2 {
 		if err := s.startImports(); err != nil {
 			return err
@@ -333,7 +343,7 @@ func (s *simulation) verify(m *nemesis) error {
 		s.faults.Add(durability.LV, "after the last power cut: %v", err)
 		return err
 	}
-	if err := errors.Join(s.lastReads(ends), s.lastRecreated(m.recreated), s.table.last(), s.imports.last(), s.verifyArchive()); err != nil {
+	if err := errors.Join(s.lastReads(ends), s.lastRecreated(m.recreated), s.table.last(), s.imports.last(), s.erasures.last(), s.verifyArchive()); err != nil {
 		return err
 	}
 	if err := errors.Join(s.withTransactions((*txnload.Load).Verify), s.withTransactions(s.checkReplicas)); err != nil {

@@ -276,7 +276,7 @@ func (s *tally) enough(t *testing.T) {
 	if s.trims < s.runs {
 		t.Errorf("%d trims in %d runs", s.trims, s.runs)
 	}
-	names := []string{crashPointMet, requestHeld, requestRepeated, unsyncedLeaderStep}
+	names := []string{crashPointMet, requestHeld, requestRepeated, unsyncedLeaderStep, orderByKey, orderByOffsets, orderOfLostTerm}
 	for _, step := range steps {
 		names = append(names, step.name)
 	}

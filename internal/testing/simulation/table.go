@@ -87,19 +87,21 @@ func (s *simulation) startTable() error {
 	return nil
 }
 
-// write proposes the next record to the replicas that believe they lead.
-func (t *table) write() {
-	for _, n := range t.nodes {
-		if r, _ := n.replicaOf(t.id, 0); r != nil && r.Leadership().Leader {
-			next := segment.Offset(t.acked.Load())
-			batch := segment.Build([]segment.Record{row(next)}, segment.BuildOptions{Producer: &segment.Producer{ID: 1, Sequence: int32(next)}})
+func (t *table) write() { t.writeNext(tableTopic, t.id, &t.acked, row) }
+
+// writeNext proposes the next record of a topic with one writer to the replicas that believe they lead.
+func (c *cluster) writeNext(name string, id segment.TopicID, acked *atomic.Int64, recordAt func(segment.Offset) segment.Record) {
+	for _, n := range c.nodes {
+		if r, _ := n.replicaOf(id, 0); r != nil && r.Leadership().Leader {
+			next := segment.Offset(acked.Load())
+			batch := segment.Build([]segment.Record{recordAt(next)}, segment.BuildOptions{Producer: &segment.Producer{ID: 1, Sequence: int32(next)}})
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 			result, err := await(ctx, r.Propose(ctx, batch, replication.Guard{}))
 			if cancel(); err != nil {
 				continue
 			}
-			if t.acked.Add(1); result.Base != next {
-				t.faults.Add(durability.OI, "%s: record %d was acknowledged at offset %d", tableTopic, next, result.Base)
+			if acked.Add(1); result.Base != next {
+				c.faults.Add(durability.OI, "%s: record %d was acknowledged at offset %d", name, next, result.Base)
 			}
 		}
 	}

@@ -24,6 +24,7 @@ var rulesOfMarks = map[durability.Mark]Rule{
 	durability.KY: KeysHold,
 	durability.SC: SchedulesHold,
 	durability.PR: ProjectionHolds,
+	durability.ER: ErasuresHold,
 	durability.CE: NoStrangeError,
 }
 

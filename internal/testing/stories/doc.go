@@ -36,7 +36,7 @@
 //	watch.go     asking the brokers every two seconds, and judging the properties
 //	records.go   writing a backlog, and reading everything at the end
 //	replicas.go  comparing the segment files of all replicas with the ledger
-//	loads.go     starting and judging loads, which are in workloads.go, archive.go, projection.go and repeats.go
+//	loads.go     starting and judging loads, which are in workloads.go, archive.go, projection.go, repeats.go and erasures.go
 //	stock.go     the load of clients with their defaults, and its gaps
 //	security.go  the steps of a secure cluster, and of securing one
 //	script.go    the order of steps: what happens meanwhile, and which broker has which number

@@ -43,6 +43,7 @@ var starters = map[story.Kind]starter{
 	story.StartKeys:         (*player).startKeys,
 	story.StartRepeats:      (*player).startRepeats,
 	story.StartProjection:   (*player).startProjection,
+	story.StartErasures:     (*player).startErasures,
 	story.StartArchiveCheck: (*player).startArchiveCheck,
 }
 

@@ -55,10 +55,15 @@ func asSocketError(operation string, err error) error {
 }
 
 // createLastingTopic creates a load's topic that keeps all records, and gains replicas as the cluster grows.
-func (p *player) createLastingTopic(ctx context.Context, topic string, partitions int) error {
+func (p *player) createLastingTopic(ctx context.Context, topic string, partitions int, settings ...string) error {
 	p.locked(func(w *world) { w.grows[topic] = true })
 
-	_, err := p.run(ctx, commandTimeout, "topic", "create", topic, "-p", strconv.Itoa(partitions), "-c", "retention.ms=-1")
+	args := []string{"topic", "create", topic, "-p", strconv.Itoa(partitions), "-c", "retention.ms=-1"}
+	for _, setting := range settings {
+		args = append(args, "-c", setting)
+	}
+
+	_, err := p.run(ctx, commandTimeout, args...)
 	if err != nil {
 		return err
 	}

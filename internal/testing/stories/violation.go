@@ -55,6 +55,7 @@ const (
 	KeysHold         Rule = "Loads/keys"
 	SchedulesHold    Rule = "Loads/schedules"
 	ProjectionHolds  Rule = "Loads/projection"
+	ErasuresHold     Rule = "Loads/erasures"
 	ArchiveHolds     Rule = "Loads/archive"
 	LoadGoesOn       Rule = "Loads/stuck"
 	NoStrangeError   Rule = "Loads/error"

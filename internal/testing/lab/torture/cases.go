@@ -51,7 +51,7 @@ var minima = map[string]int{
 	"compaction, random history":   240,
 	"transactions, lossy repair":   4500,
 	"transactions, random history": 240,
-	"crash: erasure":               60,
+	"crash: erasure":               255,
 	"erasure, random history":      160,
 	"crash: create":                70,
 	"crash: deferred flush":        790,

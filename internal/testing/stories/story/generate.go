@@ -116,14 +116,17 @@ func (a *author) open() {
 	a.add(Step{Kind: Wait, Duration: 5 * time.Second})
 }
 
-// startLoads gives every second story a projection, and two of three some records that repeat. The previous
-// release has no records that repeat.
+// startLoads gives every second story a projection, two of three some records that repeat, and every fourth
+// erasures. The previous release has only the first.
 func (a *author) startLoads(seed uint64) {
 	if seed%2 == 0 {
 		a.add(Step{Kind: StartProjection, Duration: time.Second})
 	}
 	if seed%3 != 0 && !a.now.Previous {
 		a.add(Step{Kind: StartRepeats, Duration: 4 * time.Second})
+	}
+	if seed%4 == 1 && !a.now.Previous {
+		a.add(Step{Kind: StartErasures, Duration: 30 * time.Second})
 	}
 }
 

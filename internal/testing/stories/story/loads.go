@@ -29,6 +29,8 @@ const (
 	// StartProjection starts a writer of transactions, and a projection of its records with a standby. Now and
 	// then an instance is restarted, or cut off for a while.
 	StartProjection Kind = "start a projection with pauses of {duration}"
+	// StartErasures writes the records of people to a plain, a compacted and a keyed topic, and runs millrace erase for some.
+	StartErasures Kind = "start a load of erasures with pauses of {duration}"
 	// StartArchiveCheck gives the brokers an archive from their first start. It tiers the topics of the loads
 	// of queues and transactions, and reads their old records. It is the last load to start, and so to finish.
 	StartArchiveCheck Kind = "start a check of the archive with pauses of {duration}"
@@ -47,10 +49,10 @@ const (
 	FinishLoads Kind = "finish the loads"
 )
 
-// LoadKinds lists the steps of loads. Of these, [Generate] draws only StartRepeats and StartProjection.
+// LoadKinds lists the steps of loads. Of these, [Generate] draws only StartRepeats, StartProjection and StartErasures.
 var LoadKinds = []Kind{
 	StartRecords, StartStock, StartTransactions, StartFavoring, StartQueue, StartKeys, StartRepeats, StartProjection, StartArchiveCheck,
-	ExpectWrites, AwaitLoads, AwaitMoves, AwaitRecords, FinishLoads,
+	StartErasures, ExpectWrites, AwaitLoads, AwaitMoves, AwaitRecords, FinishLoads,
 }
 
 // Moves are the unusual ways to end a transaction, which package txnload describes. A zombie cannot be favored.
@@ -99,7 +101,7 @@ func (now *Situation) changeLoads(step Step) {
 	case StartTransactions, StartFavoring:
 		now.Topics[transactionsInput] = &Topic{Partitions: 3, HasLoad: true}
 		now.Loads = append(now.Loads, step)
-	case StartQueue, StartKeys, StartRepeats, StartProjection, StartArchiveCheck:
+	case StartQueue, StartKeys, StartRepeats, StartProjection, StartErasures, StartArchiveCheck:
 		now.Loads = append(now.Loads, step)
 	case FinishLoads:
 		now.Loads = nil

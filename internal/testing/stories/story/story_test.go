@@ -80,7 +80,7 @@ func TestSeedsGiveStoriesWithAllKindsOfSteps(t *testing.T) {
 	unused := slices.DeleteFunc(slices.Clone(Kinds), func(kind Kind) bool {
 		return slices.Contains(slices.Concat(SecurityKinds, LoadKinds, FaultKinds, ExpectationKinds), kind)
 	})
-	unused = append(unused, StartRepeats, StartProjection)
+	unused = append(unused, StartRepeats, StartProjection, StartErasures)
 
 	for seed := range uint64(100) {
 		text := Generate(seed, Repertoire{}).String()

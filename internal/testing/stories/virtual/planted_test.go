@@ -74,6 +74,9 @@ var bugsOfLoads = map[string]struct {
 
 	planted.NameNextAfterClaim:    {"projection-and-repeats", stories.SchedulesHold},
 	planted.NamePositionFromGroup: {"projection-and-repeats", stories.ProjectionHolds},
+
+	planted.NameErasureSkipsRewritten: {"erasures", stories.ErasuresHold},
+	planted.NameTombstonesErasedEarly: {"erasures", stories.ErasuresHold},
 }
 
 // findByLoad plays a fixed story until it violates a rule. The loads draw their own seeds.
