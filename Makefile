@@ -26,15 +26,16 @@ SIMULATOR_BUGS = sync-left-out check-before-apply acks-not-awaited locks-not-sto
                  space-held-for-absent growth-forgotten sick-broker-leads commit-clamp-off incarnation-check-off counted-before-seeded \
                  stamp-guard-off aborts-not-checkpointed markers-not-sent-again leader-sync-not-awaited deferral-never-ends \
                  failed-request-counted journal-not-synced journal-not-released idle-call-not-woken import-guard-off \
-                 trimmed-before-archived newer-objects-swept redrive-not-awaited
+                 trimmed-before-archived newer-objects-swept redrive-not-awaited erasure-ignores-end erasure-ignores-term \
+                 erasure-skips-rewritten
 COPY_BUGS  = deletion-not-fenced offset-not-rewound last-acl-pass-left-out lost-range-not-reported
 STORY_BUGS = cut-off-broker-keeps-clients warnings-say-wait racks-not-restored size-waits-for-clock absent-reader-passed \
-             next-occurrence-after-claim position-from-group
+             next-occurrence-after-claim position-from-group tombstones-erased-early
 # The stories of make routines find these.
 ROUTINE_BUGS = stop-hands-nothing-over final-keeps-plaintext
 # The fixed stories of faults and loads find these bugs of the simulator too.
 FAULT_BUGS = copy-admitted empty-disk-trusted restore-unnoticed second-cluster-serves markers-not-sent-again \
-             sick-broker-leads sync-left-out journal-not-synced acks-not-awaited key-overlay-off
+             sick-broker-leads sync-left-out journal-not-synced acks-not-awaited key-overlay-off erasure-skips-rewritten
 # The test of all ways to take access away finds this one.
 ACCESS_BUGS = old-password-reads-on
 ALL_BUGS    = $(SIMULATOR_BUGS) $(COPY_BUGS) $(STORY_BUGS) $(ROUTINE_BUGS) $(ACCESS_BUGS)
@@ -365,6 +366,7 @@ bench-peers: build ## the same loads on Kafka, JetStream and Millrace, for hours
 	@$(GO) -C internal/testing/peerbench build -buildvcs=false -o '$(CURDIR)/bin/peerbench' .
 	@exec bin/peerbench $(ARGS)
 
-costs: ## what each interface costs beside the last release; fails if a count has grown by a tenth; ONLY=regexp (Linux, kcat, PostgreSQL); GOALS=1: the goals of aggregates (Java, Maven)
-	$(GO) test -count=1 -vet=off -timeout 60m -v $(call tags,costs) -run $(if $(GOALS),TestAggregateGoals,TestCosts) ./internal/testing/costs \
+costs: GOALS_TEST = $(if $(filter erasure,$(GOALS)),TestErasureGoals,TestAggregateGoals)
+costs: ## what each interface costs beside the last release; fails if a count has grown by a tenth; ONLY=regexp (Linux, kcat, PostgreSQL); GOALS=1: the goals of aggregates (Java, Maven); GOALS=erasure
+	$(GO) test -count=1 -vet=off -timeout 60m -v $(call tags,costs) -run $(if $(GOALS),$(GOALS_TEST),TestCosts) ./internal/testing/costs \
 	  -build-pgo '$(if $(QUICK),off,$(PGO))' -only '$(value ONLY)' $(ARGS)

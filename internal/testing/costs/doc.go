@@ -4,6 +4,7 @@
 //	make costs
 //	make costs ONLY='produce|large/consume'
 //	make costs GOALS=1
+//	make costs GOALS=erasure
 //
 // Times vary by more than a regression does, and counts hardly vary. So times are only shown.
 //
@@ -17,5 +18,5 @@
 //	rig_test.go      a build's brokers and inputs
 //	meter_test.go    reading the counts
 //	loads*_test.go   the loads; a new one is a row in the table of loads_test.go
-//	goals*_test.go   the goals of aggregates, some of them beside Kafka Streams; they need Java and Maven
+//	goals*_test.go   the goals of erasures and of aggregates; those beside Kafka Streams need Java and Maven
 package costs

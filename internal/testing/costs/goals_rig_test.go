@@ -23,7 +23,7 @@ const (
 )
 
 // newGoalRig returns the working tree's build with one broker.
-func newGoalRig(t *testing.T) *rig {
+func newGoalRig(t *testing.T, args ...string) *rig {
 	root, err := filepath.Abs(checkout)
 	must(t, err)
 
@@ -31,7 +31,7 @@ func newGoalRig(t *testing.T) *rig {
 	testbinary.HideProfiles()
 	t.Setenv(probe.DirVariable, t.TempDir())
 
-	r.cluster = r.startBrokers(t, 1)
+	r.cluster = r.startBrokers(t, 1, args...)
 	return r
 }
 
