@@ -73,7 +73,9 @@ func TestPolicyOf(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := settings.Policy(&metadata.Topic{Configs: tt.topic, Internal: tt.internal})
-		got.Compaction = nil // see TestCompactionPolicy
+		// TestCompactionPolicy has these, since a compaction takes its times for tombstones from the policy.
+		got.Compaction = nil
+		got.Tombstones = policies.TombstoneWait{}
 		if diff := cmp.Diff(tt.want, got); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}

@@ -128,9 +128,10 @@ func TestEraseFindsAKeyWithASchema(t *testing.T) {
 		Status           struct{ Clean bool }
 	}
 	check(t, json.Unmarshal([]byte(o.out), &out))
-	if out.Erasure != 1 || out.Records != 1 || !out.Status.Clean || strings.Join(out.KeysNotFound, ",") != "line 3" {
+	if out.Erasure != 1 || out.Records != 1 || out.Status.Clean || strings.Join(out.KeysNotFound, ",") != "line 3" {
 		t.Errorf("the output is %s", o.out)
 	}
+	e.want("", "erase status 1", app.ExitError, "1 of 1 is clean", "have the keys until")
 
 	got := e.want("", "consume t -e -f %k{hex}=%v,", 0).out
 	if want := "000000000106632d38=stays,000000000106632d37=,"; got != want {

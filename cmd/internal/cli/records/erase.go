@@ -288,7 +288,7 @@ func (o *eraseOptions) carryOut(ctx context.Context, eraser *erasure.Eraser, pla
 		return err
 	}
 
-	// What expires by itself can take days, and only erase status waits for that.
+	// What expires by itself can take days, so only erase status fails for that.
 	if len(out.Status.Leftovers) == 0 {
 		return nil
 	}
