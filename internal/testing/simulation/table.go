@@ -97,10 +97,13 @@ func (c *cluster) writeNext(name string, id segment.TopicID, acked *atomic.Int64
 			batch := segment.Build([]segment.Record{recordAt(next)}, segment.BuildOptions{Producer: &segment.Producer{ID: 1, Sequence: int32(next)}})
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 			result, err := await(ctx, r.Propose(ctx, batch, replication.Guard{}))
-			if cancel(); err != nil {
+			cancel()
+			if err != nil {
 				continue
 			}
-			if acked.Add(1); result.Base != next {
+
+			acked.Add(1)
+			if result.Base != next {
 				c.faults.Add(durability.OI, "%s: record %d was acknowledged at offset %d", name, next, result.Base)
 			}
 		}
