@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/internal/planted"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -64,12 +65,21 @@ func (orders Erasures) Reach(base, next segment.Offset) bool {
 
 // Filter returns a batch without its chosen records, and how many are left.
 func (orders Erasures) Filter(h segment.Header, frame []byte) (_ []byte, kept int, _ error) {
+	return orders.filter(h, frame, nil)
+}
+
+// filter is Filter, and passes each chosen record to note, unless that is nil.
+func (orders Erasures) filter(h segment.Header, frame []byte, note *func(segment.Record)) (_ []byte, kept int, _ error) {
 	if h.Attributes.Control() || !orders.Reach(h.BaseOffset, h.NextOffset()) {
 		return frame, int(h.NumRecords), nil
 	}
 
 	return segment.Filter(frame, func(r segment.Record) bool {
-		return !slices.ContainsFunc(orders, func(e Erasure) bool { return e.chooses(h, r) })
+		isChosen := slices.ContainsFunc(orders, func(e Erasure) bool { return e.chooses(h, r) })
+		if isChosen && note != nil {
+			(*note)(r)
+		}
+		return !isChosen
 	})
 }
 
@@ -93,6 +103,13 @@ const (
 // Erased returns the id of the last order that this replica has carried out, or 0. A log that was seeded or
 // repaired begins at 0 again.
 func (l *Log) Erased() uint64 { return l.erased.Load() }
+
+// OnErase has an erasure call note with each chosen record, at least once before it removes that record, until cancel is
+// called. A log has one such function, which is the last that it was given. note must not keep the record's bytes.
+func (l *Log) OnErase(note func(segment.Record)) (cancel func()) {
+	l.onErase.Store(&note)
+	return func() { l.onErase.CompareAndSwap(&note, nil) }
+}
 
 // ErasureWait returns what an order waits for. It does not read the disk.
 func (l *Log) ErasureWait(order Erasure) ErasureWait {
@@ -204,6 +221,10 @@ func (l *Log) planErasure(orders []Erasure, with Cleaning) *erasurePass {
 		}
 
 		order.End = l.erasureEndLocked(order)
+		if planted.ErasureIgnoresEnd && order.End > l.start {
+			covered := l.segmentsBelowLocked(order.End)
+			order.End = l.boundsLocked(covered[len(covered)-1]).next
+		}
 		pass.orders = append(pass.orders, order)
 	}
 
@@ -221,6 +242,10 @@ func (p *erasurePass) run() error {
 	}
 
 	for _, s := range p.segments {
+		if planted.ErasureSkipsRewritten && s.compacted {
+			continue
+		}
+
 		err := p.findLoss(s)
 		if errors.Is(err, errLoses) {
 			err = p.rewrite(s)
@@ -256,7 +281,7 @@ func (p *erasurePass) rewrite(old *logSegment) error {
 	s := &segmentCleaner{cleanerPass: p.cleanerPass}
 	copyAll := func() error {
 		return p.read(old, func(h segment.Header, frame []byte) error {
-			left, _, err := p.orders.Filter(h, frame)
+			left, _, err := p.orders.filter(h, frame, p.log.onErase.Load())
 			if err != nil {
 				return err
 			}

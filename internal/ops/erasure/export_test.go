@@ -3,6 +3,8 @@ package erasure
 import (
 	"context"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // The tests with a cluster are in package erasure_test, since they import the SDK, which imports this package.
@@ -13,7 +15,7 @@ func (p *Plan) WriteTombstones(ctx context.Context) error { return p.writeTombst
 
 func (p *Plan) Began() time.Time { return p.began }
 
-// OpenClaim has the plan wait for a claim of a topic's schedule that never ends.
-func (p *Plan) OpenClaim(topic string) {
-	p.schedules[topic].openClaims[claimKey{0, "\x00\x00\x00\x00\x00"}] = true
+// ReadAgain has the plan take a record of a topic's schedule as if that were the last one.
+func (p *Plan) ReadAgain(topic string, r *kgo.Record) error {
+	return p.schedules[topic].take(r, matchNothing)
 }

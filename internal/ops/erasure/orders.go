@@ -70,7 +70,7 @@ func offsetOrders(topics []*topic) []*order {
 			// With the records' own term, others that get their offsets after a forced recovery are spared.
 			offsets, term := p.unordered()
 			if len(offsets) > 0 {
-				part := tags.ErasurePartition{Partition: int32(i), End: slices.Max(offsets) + 1, Term: term, Offsets: offsets, Stamps: p.stampsOf(offsets)}
+				part := tags.ErasurePartition{Partition: int32(i), End: slices.Max(offsets) + 1, Term: term, Offsets: offsets, Stamps: stampsOf(p.records, offsets)}
 				partitions = append(partitions, part)
 			}
 		}
@@ -86,10 +86,10 @@ func offsetOrders(topics []*topic) []*order {
 	return []*order{o}
 }
 
-// stampsOf returns the stamps of the chosen records at some offsets.
-func (p *partition) stampsOf(offsets []int64) (stamps []uint16) {
+// stampsOf returns the stamps of the records at some offsets.
+func stampsOf(records map[int64]*chosen, offsets []int64) (stamps []uint16) {
 	for _, offset := range offsets {
-		stamps = append(stamps, tags.ErasureStamp(p.records[offset].timestamp))
+		stamps = append(stamps, tags.ErasureStamp(records[offset].timestamp))
 	}
 	return stamps
 }
@@ -100,7 +100,7 @@ func rollsFor(orders []*order) map[ops.Partition]tags.ErasureRoll {
 	for _, o := range orders {
 		for i, t := range o.topics {
 			for _, p := range o.Topics[i].Partitions {
-				roll := tags.ErasureRoll{Topic: t.ID, Partition: p.Partition, Marker: t.partitions[p.Partition].needsMarker()}
+				roll := tags.ErasureRoll{Topic: t.ID, Partition: p.Partition, Marker: t.needsMarker(p.Partition)}
 				rolls[ops.Partition{Topic: t.Name, Index: p.Partition}] = roll
 			}
 		}
@@ -124,6 +124,10 @@ func (o *order) setTerms(terms map[ops.Partition]int32) {
 
 // markGiven notes that the order's offsets need no other.
 func (o *order) markGiven() {
+	if o.Deferred {
+		return
+	}
+
 	for i, t := range o.topics {
 		for _, p := range o.Topics[i].Partitions {
 			for _, offset := range p.Offsets {

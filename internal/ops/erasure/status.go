@@ -143,7 +143,7 @@ func combine(first *tags.ErasureStatus, answers []brokerAnswer) Status {
 		}
 	}
 
-	all := Status{Replicas: []Replica{}, Unknown: []UnknownBroker{}, Leftovers: []Leftover{}, Holders: []Holder{}}
+	all := Status{Replicas: []Replica{}, Unknown: []UnknownBroker{}, Leftovers: []Leftover{}, Holders: tombstoneHolders(first.Tombstones)}
 	var archives []*tags.ErasureArchive
 	for i, answer := range answers {
 		broker := first.Brokers[i]

@@ -21,7 +21,6 @@ var alwaysUnreached = []string{
 	"an archive that has ended, a bucket's versions, and archived dead letters and scheduled records that no search found",
 	"what consumers have stored, and dead letters in topics that you may not read",
 	"copies whose mirror has no group here, or one that you may not describe",
-	"the key in a tombstone, until compaction or retention removes it",
 }
 
 // Unreached names the places that may still have the records of an erasure, and that it does not change. Those that

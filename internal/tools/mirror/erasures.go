@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/ops/erasure"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/rules"
-	"github.com/millrace/millrace/internal/tools/erasure"
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
 

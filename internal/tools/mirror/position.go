@@ -8,7 +8,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/internal/ops"
-	"github.com/millrace/millrace/internal/tools/erasure"
+	"github.com/millrace/millrace/internal/ops/erasure"
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
 

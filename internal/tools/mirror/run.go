@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/ops"
+	"github.com/millrace/millrace/internal/ops/erasure"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/timeutil"
 	"github.com/millrace/millrace/internal/tools/copier"
-	"github.com/millrace/millrace/internal/tools/erasure"
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
 

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/millrace/millrace/internal/ops/erasure"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/testing/erasetest"
-	"github.com/millrace/millrace/internal/tools/erasure"
 )
 
 func (tc *testCluster) orderErasure(c call) error {

@@ -300,7 +300,7 @@ func (o *eraseOptions) carryOut(ctx context.Context, eraser *erasure.Eraser, pla
 		return err
 	}
 
-	// What expires by itself needs nobody, unlike a leftover.
+	// What expires by itself can take days, so only erase status fails for that.
 	if len(out.Status.Leftovers) == 0 {
 		return nil
 	}

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -91,7 +89,7 @@ func (r *OrderReader) listBrokers(ctx context.Context) ([]int32, error) {
 // newOrder takes an order that has only the table's topic.
 func newOrder(whole tags.ErasureOrder) Order {
 	order := Order{ID: whole.ID, Partitions: map[int32]log.Erasure{}}
-	hasKey := keyMatcher(whole.Salt, whole.Keys)
+	hasKey := tags.ErasureKeyMatcher(whole.Salt, whole.Hashes())
 
 	for _, p := range whole.Topics[0].Partitions {
 		part := log.Erasure{ID: whole.ID, End: segment.Offset(p.End), Term: segment.Term(p.Term), HasKey: hasKey}
@@ -101,23 +99,6 @@ func newOrder(whole tags.ErasureOrder) Order {
 		order.Partitions[p.Partition] = part
 	}
 	return order
-}
-
-// keyMatcher returns log.Erasure.HasKey for an order's hashes.
-func keyMatcher(salt [16]byte, hashes []byte) func([]byte) bool {
-	if len(hashes) == 0 {
-		return nil
-	}
-
-	// Most orders were carried out long ago, and need no map.
-	set := sync.OnceValue(func() map[[16]byte]bool {
-		all := map[[16]byte]bool{}
-		for hash := range slices.Chunk(hashes, 16) {
-			all[[16]byte(hash)] = true
-		}
-		return all
-	})
-	return func(key []byte) bool { return set()[tags.ErasureKeyHash(salt, key)] }
 }
 
 // ByPartition returns the parts of some orders that may choose a record from the given offsets on.
