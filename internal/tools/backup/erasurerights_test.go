@@ -27,7 +27,7 @@ func TestErasuresCountAcrossTeamsOnlyWithTheRights(t *testing.T) {
 
 	// The team may not see the order, and so can neither restore nor export without it.
 	_, err := r.restoreAs(red, saved, "blue.pay", "red.again")
-	r.Fails(err, "have a user with Read on that topic run the restore")
+	r.Fails(err, "only a user with Read on that topic can leave them out")
 
 	export := func(c *client.Client) error {
 		_, err := r.on(c).cluster.Orders(r.Context(), tags.ErasureRead{Whole: true})

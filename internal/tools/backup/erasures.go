@@ -94,8 +94,8 @@ func (p *planner) targetErasures(ctx context.Context) ([]tags.ErasureOrder, erro
 
 	orders, err := p.cluster.Orders(ctx, asked)
 	if errors.Is(client.Typed(err), client.ErrDenied) {
-		return nil, transfer.Problemf("records were erased from one of these topics or from a copy of it, which this user may not read: %w", client.ErrDenied).
-			Advise("have a user with Read on that topic run the restore, which then leaves those records out")
+		return nil, transfer.Problemf("records were erased from one of these topics or from a copy of it, "+
+			"and only a user with Read on that topic can leave them out: %w", client.ErrDenied)
 	}
 	return orders, err
 }
