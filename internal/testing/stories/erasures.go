@@ -25,6 +25,8 @@ const (
 
 	// cleanWithin is how long the brokers may take to erase once the operator has ended all faults.
 	cleanWithin = 150 * time.Second
+	// judgePause is long, since each judgment reads all topics and files.
+	judgePause = 10 * time.Second
 )
 
 var erasedTopics = []struct {
@@ -165,18 +167,32 @@ func (l *erasureLoad) finish(ctx context.Context) error {
 	}
 	defer c.Close()
 
-	err = poll(ctx, time.Now().Add(cleanWithin), func() error {
-		for _, topic := range erasedTopics {
-			if err := l.judgeTopic(ctx, c, topic.name); err != nil {
-				return fmt.Errorf("%s: %w", topic.name, err)
-			}
+	deadline := time.Now().Add(cleanWithin)
+	for {
+		fault := l.judge(ctx, c)
+		if fault == nil || ctx.Err() != nil {
+			return ctx.Err()
 		}
-		return l.judgeFiles()
-	})
-	if err != nil && ctx.Err() == nil {
-		l.faults.Add(durability.ER, "%v", err)
+		if time.Now().After(deadline) {
+			l.faults.Add(durability.ER, "%v", fault)
+			return nil
+		}
+
+		err := sleep(ctx, judgePause)
+		if err != nil {
+			return err
+		}
 	}
-	return ctx.Err()
+}
+
+// judge returns the first thing that is wrong now.
+func (l *erasureLoad) judge(ctx context.Context, c *sdk.Client) error {
+	for _, topic := range erasedTopics {
+		if err := l.judgeTopic(ctx, c, topic.name); err != nil {
+			return fmt.Errorf("%s: %w", topic.name, err)
+		}
+	}
+	return l.judgeFiles()
 }
 
 // remains is what a topic has of a person.
