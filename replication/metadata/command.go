@@ -60,6 +60,8 @@ const (
 	numberOrderErasure         number = 51
 	numberDeferErasure         number = 54
 	numberReleaseErasure       number = 55
+	numberBeginErasure         number = 56
+	numberFinishErasures       number = 57
 )
 
 // Command is a change of the cluster's state. Its fields must not be changed
@@ -125,6 +127,8 @@ var commands = map[number]spec{
 	numberOrderErasure:         {1, func() Command { return new(OrderErasure) }},
 	numberDeferErasure:         {1, func() Command { return new(DeferErasure) }},
 	numberReleaseErasure:       {1, func() Command { return new(ReleaseErasure) }},
+	numberBeginErasure:         {1, func() Command { return new(BeginErasure) }},
+	numberFinishErasures:       {1, func() Command { return new(FinishErasures) }},
 }
 
 // The envelope of a command:

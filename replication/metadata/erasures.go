@@ -16,10 +16,11 @@ const MaxErasureEntries = 1_000_000
 
 // erasures is the list of orders. None is ever removed, since an old disk may return at any time.
 type erasures struct {
-	orders   table[*OrderErasure] // by their places in the list
-	byID     table[*OrderErasure]
-	byTopic  table[*topicOrders]
-	deferred table[*OrderErasure] // by their ids
+	orders     table[*OrderErasure] // by their places in the list
+	byID       table[*OrderErasure]
+	byTopic    table[*topicOrders]
+	deferred   table[*OrderErasure]     // by their ids
+	unfinished table[UnfinishedErasure] // by their numbers
 	// lastNumber is the highest Erasure of the orders, and entries counts against MaxErasureEntries.
 	lastNumber uint64
 	entries    int

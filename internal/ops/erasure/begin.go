@@ -152,6 +152,9 @@ func (p *Plan) give(ctx context.Context, orders []*order) error {
 	for i, o := range orders {
 		o.Erasure = p.Done.Erasure
 		o.setTerms(terms)
+		if o.Erasure == 0 {
+			o.Request = p.request.identity()
+		}
 
 		answer, err := p.eraser.call(ctx, tags.ErasureRequest{Order: &o.ErasureOrder})
 		if err != nil && mayPass(err) {
@@ -200,7 +203,7 @@ func (p *Plan) FollowLetters(ctx context.Context, waiting func(reason string)) e
 
 		orders := offsetOrders(p.where(isTouched))
 		if len(orders) == 0 {
-			return nil
+			return p.finish(ctx)
 		}
 
 		p.noteUnordered(orders)

@@ -1,4 +1,4 @@
-package erasure
+package erasure_test
 
 import (
 	"slices"
@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace/millrace/client/millracetest"
+	. "github.com/millrace/millrace/internal/ops/erasure"
 	"github.com/millrace/millrace/internal/protocol"
 	"github.com/millrace/millrace/internal/timeutil"
 )
@@ -18,7 +19,7 @@ var checksOften = millracetest.Setting("log.retention.check.interval.ms", "50")
 
 func (f *fixture) set(topic, key, value string) {
 	f.t.Helper()
-	results, err := f.eraser.Client.Admin().Kadm().AlterTopicConfigs(f.ctx, []kadm.AlterConfig{{Name: key, Value: &value}}, topic)
+	results, err := f.client.Admin().Kadm().AlterTopicConfigs(f.ctx, []kadm.AlterConfig{{Name: key, Value: &value}}, topic)
 	f.check(err)
 	f.check(results[0].Err)
 }
@@ -32,7 +33,7 @@ func (f *fixture) awaitClean(plan *Plan) {
 		if status.IsClean() {
 			return
 		}
-		timeutil.Sleep(f.ctx, pause)
+		timeutil.Sleep(f.ctx, Pause)
 	}
 }
 
@@ -51,8 +52,8 @@ func TestTombstonesAreErasedAfterTheirRetention(t *testing.T) {
 
 	status, err := f.eraser.Status(f.ctx, plan.Done.Erasure)
 	f.check(err)
-	tomorrow := plan.began.UTC().Add(24 * time.Hour).Format("2006-01-")
-	if expiring := status.holdersThatAre(Expiring); status.IsClean() || len(expiring) != 1 || !strings.Contains(expiring[0].State, "until "+tomorrow) {
+	tomorrow := plan.Began().UTC().Add(24 * time.Hour).Format("2006-01-")
+	if expiring := status.Holders; status.IsClean() || len(expiring) != 1 || !strings.Contains(expiring[0].State, "until "+tomorrow) {
 		t.Errorf("with tombstones, the status is %+v", status)
 	}
 
@@ -76,13 +77,14 @@ func TestATombstoneAfterALaterValueStays(t *testing.T) {
 	f.put("t", "a", "secret")
 
 	plan := f.plan(f.byKeys("t", "a"))
-	f.check(plan.writeTombstones(f.ctx))
+	f.check(plan.WriteTombstones(f.ctx))
 	f.put("t", "a", "later")
 	f.put("t", "a", "")
 	f.put("t", "b", "")
-	f.check(plan.findTombstones(f.ctx))
 
-	if got := deferredOrders(plan.where(isTouched))[0].Topics[0].Partitions[0].Offsets; !slices.Equal(got, []int64{1}) {
+	got, err := plan.DeferredOffsets(f.ctx)
+	f.check(err)
+	if !slices.Equal(got, []int64{1}) {
 		t.Errorf("the deferred order has the offsets %v, want only that of the erasure's tombstone", got)
 	}
 }

@@ -19,3 +19,11 @@ func (p *Plan) Began() time.Time { return p.began }
 func (p *Plan) ReadAgain(topic string, r *kgo.Record) error {
 	return p.schedules[topic].take(r, matchNothing)
 }
+
+// DeferredOffsets returns the tombstones that the first partition's deferred order would have.
+func (p *Plan) DeferredOffsets(ctx context.Context) ([]int64, error) {
+	if err := p.findTombstones(ctx); err != nil {
+		return nil, err
+	}
+	return deferredOrders(p.where(isTouched))[0].Topics[0].Partitions[0].Offsets, nil
+}

@@ -162,6 +162,7 @@ func combine(first *tags.ErasureStatus, answers []brokerAnswer) Status {
 	}
 
 	all.Holders = append(all.Holders, archiveHolders(archives, time.Now())...)
+	all.Holders = append(all.Holders, commandHolders(first.Unfinished)...)
 
 	slices.SortFunc(all.Replicas, func(a, b Replica) int {
 		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Broker, b.Broker))

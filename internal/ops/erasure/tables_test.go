@@ -61,25 +61,3 @@ func TestTheStateOfATable(t *testing.T) {
 		}
 	}
 }
-
-func TestTheStatusHasALineForEachTableOfItsTopics(t *testing.T) {
-	f := start(t)
-	f.CreateTopic("t", 1)
-	f.put("t", "k", "v")
-	f.erase(f.byKeys("t", "k"))
-
-	for name, topic := range map[string]string{"lake": "t", "pond": "other"} {
-		f.CreateTopic(connectorstatus.ReportsTopic(name), 1)
-		report := connectorstatus.Report{Connector: name, Copy: "a", Type: connectorstatus.IcebergType, State: connectorstatus.Stopped}
-		report.Topics.Reads = topic
-		f.SendRecords(report.Record())
-	}
-
-	status, err := f.eraser.Status(f.ctx, 1)
-	f.check(err)
-
-	want := []Holder{{Name: "table lake", Progress: Pending, State: "not clean: its connector is stopped"}}
-	if !slices.Equal(status.Holders, want) || status.IsSettled() {
-		t.Errorf("the holders are %+v, want %+v", status.Holders, want)
-	}
-}

@@ -30,7 +30,7 @@ func (e *Eraser) Unreached(ctx context.Context, erasure Listed) []string {
 	slices.Sort(places)
 
 	if erasure.KeyForms == 0 {
-		places = append(places, "older copies of records that the search no longer found")
+		places = append(places, "older copies of records that the search no longer found, and late dead letters if the command was stopped")
 	}
 	return append(slices.Compact(places), alwaysUnreached...)
 }

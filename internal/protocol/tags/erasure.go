@@ -20,6 +20,8 @@ type ErasureRequest struct {
 	Roll []ErasureRoll `json:"roll,omitempty"`
 	// Order goes to any broker. It is safe to repeat.
 	Order *ErasureOrder `json:"order,omitempty"`
+	// Finish tells any broker that the erasure of this number lacks no order. See [ErasureOrder.Request].
+	Finish uint64 `json:"finish,omitempty"`
 	// List asks any broker for the orders.
 	List bool `json:"list,omitempty"`
 	// Read asks any broker for whole orders.
@@ -73,6 +75,9 @@ type ErasureOrder struct {
 	ID uint64 `json:"id"`
 	// Erasure is the number of the erasure that the order adds to, or 0 for a new one.
 	Erasure uint64 `json:"erasure,omitempty"`
+	// Request, on an erasure's first order, is a hash of what the user has asked for. The erasure is then unfinished
+	// until Finish is called for it, or for a later one with the same hash. No broker hands it out.
+	Request [16]byte `json:"request,omitzero"`
 	// Time is when the order was given. A request has it only with Repeats, and then it is that of the source's order.
 	Time time.Time `json:"time,omitzero"`
 	// Repeats is the id of the order in another cluster that a mirror gives anew for its copies, or 0.
@@ -221,6 +226,8 @@ type ErasurePage struct {
 type ErasureStatus struct {
 	// Orders is how many the broker knows of the erasure. The status of a broker that knows fewer than another is too old.
 	Orders int `json:"orders"`
+	// Unfinished says that the erasure may lack orders.
+	Unfinished bool `json:"unfinished,omitempty"`
 	// Tombstones is nil unless the erasure has a deferred order.
 	Tombstones *ErasureTombstoneWait `json:"tombstones,omitempty"`
 	// Brokers are all that are registered, also those that are away or lack the caller's listener.

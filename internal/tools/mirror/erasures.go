@@ -65,7 +65,7 @@ func (m *Mirror) newErasureFollower() *erasureFollower {
 }
 
 func (m *Mirror) targetEraser() *erasure.Eraser {
-	return &erasure.Eraser{Client: m.config.Target, Timeout: m.config.Timeout}
+	return &erasure.Eraser{Cluster: ops.KgoTransport(m.config.Target.Kgo()), Timeout: m.config.Timeout}
 }
 
 // stoppedCopies returns the source's copies that get no more records. They still have those that it erases.

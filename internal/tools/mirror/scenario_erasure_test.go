@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/ops/erasure"
 	"github.com/millrace/millrace/internal/protocol/tags"
 	"github.com/millrace/millrace/internal/testing/erasetest"
@@ -37,7 +38,7 @@ func (tc *testCluster) erasureCopies(c call) error {
 		return err
 	}
 
-	eraser := erasure.Eraser{Client: tc.client(), Timeout: commandTimeout}
+	eraser := erasure.Eraser{Cluster: ops.KgoTransport(tc.client().Kgo()), Timeout: commandTimeout}
 	status, err := eraser.Status(c.ctx, number)
 	for _, holder := range status.Holders {
 		c.printf("%s", holder.Progress)

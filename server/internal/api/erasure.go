@@ -103,12 +103,14 @@ func (h *erasureHandler) answer(ctx context.Context, r *request, content []byte)
 	case call.Order != nil:
 		answer.Erasure, failure = h.order(ctx, r, view, call.Order)
 		r.client.dispatcher.audit.Erasure(r.client.Session, topicNames(view, call.Order), answer.Erasure, failure)
+	case call.Finish > 0:
+		failure = h.finish(ctx, r, view, call.Finish)
 	case call.List:
 		answer.Orders = listOrders(r, view)
 	case call.Read != nil:
 		answer.Page, failure = readOrders(r, view, *call.Read)
 	case call.Status > 0 && call.OnlyReadable:
-		answer.Status, failure = h.readableStatus(r, view, call.Status)
+		answer.Status, failure = h.readableStatus(ctx, r, view, call.Status)
 	case call.Status > 0:
 		answer.Status, failure = h.status(ctx, r, view, call.Status)
 	default:
@@ -254,7 +256,11 @@ func (h *erasureHandler) order(ctx context.Context, r *request, view *metadata.V
 		return order.Erasure, nil
 	}
 
-	if _, err := h.meta.changeEverywhere(ctx, order); err != nil {
+	var command metadata.Command = order
+	if asked.Request != [16]byte{} {
+		command = &metadata.BeginErasure{Order: *order, Request: asked.Request}
+	}
+	if _, err := h.meta.changeEverywhere(ctx, command); err != nil {
 		return 0, apierror.FromChange(err)
 	}
 
@@ -404,12 +410,12 @@ func (h *erasureHandler) status(ctx context.Context, r *request, view *metadata.
 			return nil, apierror.New(kerr.TopicAuthorizationFailed, fmt.Sprintf("the status needs Read on each topic of erasure %d", number))
 		}
 	}
-	return h.diskStatus(view, number)
+	return h.diskStatus(ctx, view, number)
 }
 
 // readableStatus is for a caller that waits for its own topics, in an erasure that may have others too.
-func (h *erasureHandler) readableStatus(r *request, view *metadata.View, number uint64) (*tags.ErasureStatus, *apierror.Error) {
-	status, failure := h.diskStatus(view, number)
+func (h *erasureHandler) readableStatus(ctx context.Context, r *request, view *metadata.View, number uint64) (*tags.ErasureStatus, *apierror.Error) {
+	status, failure := h.diskStatus(ctx, view, number)
 	if failure != nil {
 		return nil, failure
 	}
@@ -423,13 +429,14 @@ func (h *erasureHandler) readableStatus(r *request, view *metadata.View, number 
 }
 
 // diskStatus returns how far this broker has come with an erasure.
-func (h *erasureHandler) diskStatus(view *metadata.View, number uint64) (*tags.ErasureStatus, *apierror.Error) {
+func (h *erasureHandler) diskStatus(ctx context.Context, view *metadata.View, number uint64) (*tags.ErasureStatus, *apierror.Error) {
 	status, err := h.erasures.ErasureStatus(view, number)
 	if err != nil {
 		return nil, apierror.New(kerr.KafkaStorageError, err.Error())
 	}
 
 	h.archive.AddErasureStatus(ctx, view, number, &status)
+	_, status.Unfinished = view.UnfinishedErasure(number)
 
 	for broker := range view.Brokers() {
 		status.Brokers = append(status.Brokers, int32(broker.Node))

@@ -35,7 +35,8 @@ leaders are clean, and then looks for letters once more.
 
 It needs Read, Alter and Delete on every topic, and Write for tombstones. Nothing begins after a
 denial (exit code 4) or an incomplete search (3), or if a key has changed since it was shown (5).
-Backups, mirrors, tables and what consumers have stored keep the records.`
+Mirrors and Iceberg tables follow while they run. Backups and what consumers have stored keep the
+records, but a restore leaves them out.`
 
 type eraseOptions struct {
 	app      *app.App
