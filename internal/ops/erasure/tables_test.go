@@ -1,7 +1,6 @@
 package erasure
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
