@@ -1,7 +1,8 @@
 // Package keyfile reads the file with the keys of an encrypted archive, and wraps data keys with them.
 //
 // The file has one key on each line: 32 bytes, in Base64 or hexadecimal. The first key encrypts, and the
-// others only read. Empty lines are skipped, and # begins a comment. No error quotes a line.
+// others only read. Empty lines are skipped, and # begins a comment. One of the form "# key ID" on the line
+// before a key must have that key's ID. No error quotes a line.
 package keyfile
 
 import (
@@ -16,6 +17,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -124,7 +126,9 @@ var lineEndings = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 // Parse returns the keys of a file's text, of which there is at least one.
 func Parse(text string) (Keys, error) {
 	var keys Keys
-	for i, line := range strings.Split(lineEndings.Replace(text), "\n") {
+	lines := strings.Split(lineEndings.Replace(text), "\n")
+
+	for i, line := range lines {
 		line, _, _ = strings.Cut(line, "#")
 		line = strings.TrimSpace(line)
 		if line == "" {
@@ -140,6 +144,9 @@ func Parse(text string) (Keys, error) {
 		if err != nil {
 			return Keys{}, err
 		}
+		if i > 0 && namesOtherKey(lines[i-1], key) {
+			return Keys{}, fmt.Errorf("line %d is not the key that the line before it names, so it may be mistyped; copy it again", i+1)
+		}
 		keys.all = append(keys.all, key)
 	}
 
@@ -147,6 +154,14 @@ func Parse(text string) (Keys, error) {
 		return Keys{}, errors.New("it has no key; put the key back, or remove the file and write a new one with: millrace security key FILE")
 	}
 	return keys, nil
+}
+
+var idComment = regexp.MustCompile(`^\s*# key ([0-9a-f]{12})\s*$`)
+
+// namesOtherKey reports whether a line is the comment that WithNewKey writes, and not that of a key.
+func namesOtherKey(line string, key Key) bool {
+	match := idComment.FindStringSubmatch(line)
+	return match != nil && match[1] != key.ID
 }
 
 func decodeKey(text string) (secret []byte, isKey bool) {

@@ -96,3 +96,15 @@ func TestPrintingShowsOnlyIDs(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestAKeyThatDiffersFromItsCommentIsRefused(t *testing.T) {
+	text, _, err := WithNewKey(filepath.Join(t.TempDir(), "key"))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	comment, _, _ := strings.Cut(text, "\n")
+	if _, err := Parse(comment + "\n" + strings.Repeat("ab", keyBytes)); err == nil || !strings.Contains(err.Error(), "line 2 is not the key") {
+		t.Errorf("got %v", err)
+	}
+}

@@ -27,7 +27,7 @@ If the file exists, the new key becomes its first. The first key encrypts, and t
 
 			ids, err := security.AddArchiveKey(args[0])
 			if err != nil {
-				return err
+				return app.Advise(err, "mend that file, or name another")
 			}
 
 			out := keyOutput{File: args[0], KeyID: ids[0], OlderKeyIDs: ids[1:]}
