@@ -3,7 +3,6 @@ package protocol
 import (
 	"cmp"
 	"encoding/base64"
-	"encoding/hex"
 	"strings"
 )
 
@@ -23,8 +22,8 @@ func Origin(configs map[string]string) string {
 	_, copiedTopic, _ := SplitImportSource(configs[ImportSourceKey])
 
 	// The brokers' archive spells IDs in hexadecimal.
-	if id, err := hex.DecodeString(copiedTopic); err == nil && len(id) == 16 {
-		copiedTopic = base64.RawURLEncoding.EncodeToString(id)
+	if id := ParseTopicID(copiedTopic); id != [16]byte{} {
+		copiedTopic = base64.RawURLEncoding.EncodeToString(id[:])
 	}
 	return cmp.Or(configs[OriginKey], copiedTopic)
 }

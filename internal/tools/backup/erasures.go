@@ -23,7 +23,7 @@ import (
 )
 
 // This file keeps erased records from coming back. A restore leaves out what was erased from the backup's topic, and
-// what was erased after the backup from any other copy of that topic.
+// what was erased after the backup from a copy that has taken that topic's place.
 
 // readErasures returns the orders that a backup has. They come after the records, which a replica may not have erased yet.
 func (s *saver) readErasures(ctx context.Context, topics []archive.Topic) ([]tags.ErasureOrder, error) {
@@ -72,7 +72,7 @@ func (p *planner) storedErasures(ctx context.Context) ([]tags.ErasureOrder, erro
 		p.addNote("the list of erasures cannot be read, so erased records may come back: %v", err)
 		return nil, nil
 	case isUnreadable:
-		return nil, transfer.Problemf("the newest point's list of erasures cannot be read: %w", err).
+		return nil, transfer.Problemf("the newest point's list of erasures cannot be read: %v", err).
 			Advise("give a list from millrace erase export with --erasures; or let erased records come back with --accept-data-loss")
 	case passed > 0 && !hasOtherList:
 		p.addNote("erasures that only the %s had are unknown", plural.Count(passed, "corrupt later point"))
@@ -109,18 +109,27 @@ type topicErasures struct {
 	of []string
 }
 
-// erasuresFor returns what some orders choose in a topic of a point. An order may be among them twice.
-func erasuresFor(saved archive.Topic, pointTime time.Time, orders []tags.ErasureOrder) topicErasures {
+// erasuresFor returns what some orders choose in a topic of a point, which is restored under a name. An order may be
+// among them twice.
+func erasuresFor(saved archive.Topic, name string, pointTime time.Time, orders []tags.ErasureOrder) topicErasures {
 	found := topicErasures{byPartition: map[int32]log.Erasures{}}
 	id, origin := idsOf(saved)
+	_, mirrored, _ := protocol.SplitImportSource(saved.Settings[protocol.ImportSourceKey])
 	seen := map[string]bool{}
 
 	for _, order := range orders {
 		for _, t := range order.Topics {
+			// A mirror's copy has only its source's records, and may lack an order of any age.
+			isOfSource := mirrored != "" && t.ID == protocol.ParseTopicID(mirrored)
+
+			// What is erased from a copy with a name of its own, such as one for tests, stays in the original.
+			isInItsPlace := cmp.Or(t.Origin, t.ID) == origin && (t.Name == saved.Name || t.Name == name)
+
 			// In a later backup of another copy, the same key may belong to a later record.
-			isLaterInCopy := cmp.Or(t.Origin, t.ID) == origin && order.Time.After(pointTime)
+			applies := t.ID == id || isOfSource || isInItsPlace && order.Time.After(pointTime)
+
 			part := fmt.Sprintf("%x/%x", order.ID, t.ID)
-			if t.ID != id && !isLaterInCopy || seen[part] {
+			if !applies || seen[part] {
 				continue
 			}
 

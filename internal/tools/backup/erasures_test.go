@@ -84,7 +84,7 @@ func TestARestoreLeavesOutOnlyWhatWasChosen(t *testing.T) {
 		}
 
 		saved := archive.Topic{Name: "t", ID: hex.EncodeToString(own[:])}
-		have := restoredOffsets(t, erasuresFor(saved, backedUp, []tags.ErasureOrder{order}))
+		have := restoredOffsets(t, erasuresFor(saved, saved.Name, backedUp, []tags.ErasureOrder{order}))
 		if !slices.Equal(have, c.want) {
 			t.Errorf("an erasure of %s: the restore has %v, want %v", name, have, c.want)
 		}

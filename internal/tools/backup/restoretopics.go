@@ -141,7 +141,7 @@ func (p *planner) restoredTopic(ctx context.Context, saved archive.Topic) (*Rest
 		CopyOf:     rules.RestoreSource(p.plan.Point.Cluster, saved.ID, p.plan.Point.ID()),
 		original:   &transfer.Listed{Values: saved.Settings, Own: map[string]bool{}},
 		saved:      saved,
-		erasures:   erasuresFor(saved, p.snapshot.Time, p.orders),
+		erasures:   erasuresFor(saved, cmp.Or(p.options.As, saved.Name), p.snapshot.Time, p.orders),
 	}
 	t.CopyOf += t.erasures.suffix()
 	t.Records, t.Bytes = saved.Size()
