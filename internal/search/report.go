@@ -56,3 +56,6 @@ func (s *Search) Scope() string {
 	}
 	return scope
 }
+
+// HasFilterFailed reports whether the filter has failed on a record, which then did not match.
+func (r *Report) HasFilterFailed() bool { return r.filterFailures.count > 0 }

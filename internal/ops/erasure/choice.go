@@ -56,6 +56,8 @@ type partition struct {
 	// end is the high watermark at the first reading, and latestEnd that at the last.
 	end, latestEnd int64
 	wasRead        bool
+	// start is the log's first offset when it was last read whole.
+	start int64
 
 	records map[int64]*chosen
 	// rows has the last record of each key that is erased whole. Only compacted and keyed topics have any.

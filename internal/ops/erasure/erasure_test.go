@@ -523,3 +523,19 @@ func TestTheStatusHasALineForEachTableOfItsTopics(t *testing.T) {
 		t.Errorf("the holders are %+v, want %+v", status.Holders, want)
 	}
 }
+
+func TestALetterThatHasOutlastedItsRecordIsSearched(t *testing.T) {
+	f := start(t)
+	f.CreateTopic("t", 1)
+	f.CreateTopic("other", 1)
+	f.CreateTopic("dead", 1)
+	f.SendRecords(letterOf(f.put("t", "a", "secret"), "dead"))
+	f.SendRecords(letterOf(f.put("t", "b", "stays"), "dead"))
+	f.SendRecords(letterOf(f.put("other", "c", "secret"), "dead"))
+
+	trimmed, err := f.client.Admin().Kadm().DeleteRecords(f.ctx, kadm.OffsetsList{{Topic: "t", At: 2}, {Topic: "other", At: 1}}.Offsets())
+	f.check(errors.Join(err, trimmed.Error()))
+
+	f.erase(f.byText("t", "secret"))
+	f.wantStored("dead", "1:b=stays", "2:c=secret")
+}

@@ -60,3 +60,25 @@ func isOfLaterRecord(letter *kgo.Record, source *topic, began time.Time) bool {
 	p := source.partitions[origin.Partition]
 	return p.wasRead && origin.Offset >= p.end
 }
+
+// hasOutlastedRecord reports whether a letter's record has left its topic. source is nil if the origin no longer exists.
+func hasOutlastedRecord(letter *kgo.Record, source *topic) bool {
+	if source == nil {
+		return true
+	}
+
+	origin := rules.OriginOf(letter)
+	isKnown := origin.Partition >= 0 && int(origin.Partition) < len(source.partitions)
+	return isKnown && origin.Offset < source.partitions[origin.Partition].start
+}
+
+// atOrigin returns a letter as if it were at the place of its record, for a condition that was written for that.
+func atOrigin(letter *kgo.Record) *kgo.Record {
+	origin := rules.OriginOf(letter)
+
+	record := *letter
+	record.Topic = origin.Topic
+	record.Partition = origin.Partition
+	record.Offset = origin.Offset
+	return &record
+}

@@ -23,6 +23,7 @@ type span func(t *topic, index int32, start, end int64) (from, until int64)
 
 // everything is the span of the whole log.
 func everything(t *topic, index int32, start, end int64) (from, until int64) {
+	t.partitions[index].start = start
 	t.partitions[index].noteEnd(end)
 	return start, end
 }
@@ -220,11 +221,12 @@ func (p *Plan) readLetters(ctx context.Context) error {
 		hasNew = false
 
 		err := p.read(ctx, topics, everything, func(t *topic, r *kgo.Record) error {
-			if p.isChosenLetter(ctx, r) && t.chooseRecord(r) {
+			isChosen, err := p.isChosenLetter(ctx, r)
+			if isChosen && t.chooseRecord(r) {
 				t.origins[rules.OriginOf(r).Topic] = true
 				hasNew = true
 			}
-			return nil
+			return err
 		})
 		if err != nil {
 			return err
@@ -233,23 +235,29 @@ func (p *Plan) readLetters(ctx context.Context) error {
 	return nil
 }
 
-// isChosenLetter reports whether a record is a letter of a chosen record, or of an earlier one with a chosen key.
-func (p *Plan) isChosenLetter(ctx context.Context, r *kgo.Record) bool {
+// isChosenLetter reports whether a record is a letter of a chosen record, or of an earlier one that the request would choose.
+func (p *Plan) isChosenLetter(ctx context.Context, r *kgo.Record) (bool, error) {
 	origin := rules.OriginOf(r).Topic
 	if origin == "" {
-		return false
+		return false, nil
 	}
 
 	source := p.topics[origin]
+	isOfSelected := comesFrom(r, p.request.Globs)
+
 	switch {
 	case source != nil && isLetterOfChosen(r, source):
-		return true
+		return true, nil
 	case isOfLaterRecord(r, source, p.began):
-		return false
-	case p.keys != nil && comesFrom(r, p.request.Globs):
-		return p.noteKeys(p.findKeys(ctx, r))
+		return false, nil
+	case p.keys != nil && isOfSelected:
+		return p.noteKeys(p.findKeys(ctx, r)), nil
+	case source != nil && source.erasesKeyOf(r):
+		return true, nil
+	case p.request.Search.HasCondition() && isOfSelected && hasOutlastedRecord(r, source):
+		return p.request.Search.Match(ctx, atOrigin(r))
 	}
-	return source != nil && source.erasesKeyOf(r)
+	return false, nil
 }
 
 // findLetterTopics returns the topics that may have letters: those that a group or their name gives away, and those
