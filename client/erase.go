@@ -130,6 +130,7 @@ func (a *Admin) PlanErasure(ctx context.Context, spec ErasureSpec) (*ErasurePlan
 // transaction delays that. The cluster does the rest by itself: see [Admin.AwaitErasure].
 //
 // After an error the erasure may be partial, also if it has a number. With Keys, a new plan finds what is left.
+// The status of the first is clean only after "millrace erase finish".
 // A plan can begin only once.
 func (p *ErasurePlan) Begin(ctx context.Context) (number uint64, err error) {
 	if p.isSpent {

@@ -25,9 +25,14 @@ func (c apiClient) confirmErasure(path string, texts ...string) (form string) {
 // awaitErasure reloads a status, in real time, until the erasure is finished.
 func (c apiClient) awaitErasure(path string) {
 	c.Helper()
-	apitest.Eventually(c, "the erasure is finished", func() bool {
+	c.awaitStatus(path, "is finished")
+}
+
+func (c apiClient) awaitStatus(path, verdict string) {
+	c.Helper()
+	apitest.Eventually(c, "the erasure "+verdict, func() bool {
 		page, _ := c.want("GET", path, "", 200)
-		return strings.Contains(page, "is finished")
+		return strings.Contains(page, verdict)
 	})
 }
 
@@ -90,7 +95,7 @@ func TestConsoleErasesByRecordTextAndFilter(t *testing.T) {
 	c.want("POST", strings.Replace(recordsOfT, "/t/", "/table/", 1)+"?key=k", "secret", 200)
 	refusal, _ := c.want("GET", "/ui/erase?text=secret", "", 409, "an older value would return")
 	path := "/ui/" + c.linkTo(refusal, "Preview with whole keys")
-	c.awaitErasure(c.change(path, c.confirmErasure(path, "gets 1 tombstone", "--whole-keys")))
+	c.awaitStatus(c.change(path, c.confirmErasure(path, "gets 1 tombstone", "--whole-keys")), "waits for older copies to expire")
 
 	nothing, _ := c.want("GET", "/ui/erase?text=secret", "", 200, "No record matches")
 	c.wantNone(nothing, `value="apply"`)

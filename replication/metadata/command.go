@@ -61,7 +61,7 @@ const (
 	numberDeferErasure         number = 54
 	numberReleaseErasure       number = 55
 	numberBeginErasure         number = 56
-	numberFinishErasures       number = 57
+	numberFinishErasure        number = 57
 )
 
 // Command is a change of the cluster's state. Its fields must not be changed
@@ -128,7 +128,7 @@ var commands = map[number]spec{
 	numberDeferErasure:         {1, func() Command { return new(DeferErasure) }},
 	numberReleaseErasure:       {1, func() Command { return new(ReleaseErasure) }},
 	numberBeginErasure:         {1, func() Command { return new(BeginErasure) }},
-	numberFinishErasures:       {1, func() Command { return new(FinishErasures) }},
+	numberFinishErasure:        {1, func() Command { return new(FinishErasure) }},
 }
 
 // The envelope of a command:

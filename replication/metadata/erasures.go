@@ -19,8 +19,8 @@ type erasures struct {
 	orders     table[*OrderErasure] // by their places in the list
 	byID       table[*OrderErasure]
 	byTopic    table[*topicOrders]
-	deferred   table[*OrderErasure]     // by their ids
-	unfinished table[UnfinishedErasure] // by their numbers
+	deferred   table[*OrderErasure] // by their ids
+	unfinished table[uint64]        // the numbers of such erasures
 	// lastNumber is the highest Erasure of the orders, and entries counts against MaxErasureEntries.
 	lastNumber uint64
 	entries    int

@@ -36,20 +36,14 @@ func (e *DeferErasure) apply(d *draft) Result {
 }
 
 // ReleaseErasure moves a deferred order to the end of the list. It does nothing if no such order is deferred.
+// The order keeps its time, so that no restore leaves out a tombstone and takes the values before it.
 //
-//	u64 id | i64 time
-type ReleaseErasure struct {
-	ID uint64
-	// Time becomes that of the order.
-	Time int64
-}
+//	u64 id
+type ReleaseErasure struct{ ID uint64 }
 
 func (*ReleaseErasure) number() number { return numberReleaseErasure }
 
-func (r *ReleaseErasure) fields(c *coder) {
-	code64(c, &r.ID)
-	code64(c, &r.Time)
-}
+func (r *ReleaseErasure) fields(c *coder) { code64(c, &r.ID) }
 
 func (r *ReleaseErasure) apply(d *draft) Result {
 	deferred, isDeferred := tableGet(d.erasures.deferred, orderKey(r.ID))
@@ -59,10 +53,7 @@ func (r *ReleaseErasure) apply(d *draft) Result {
 
 	d.erasures.deferred = tableRemove(d.erasures.deferred, orderKey(r.ID))
 	d.erasures.entries -= deferred.entries()
-
-	order := *deferred
-	order.Time = r.Time
-	d.erasures.add(&order)
+	d.erasures.add(deferred)
 	return Result{}
 }
 

@@ -82,13 +82,13 @@ func TestADeferredOrderJoinsTheListWhenItIsReleased(t *testing.T) {
 	wantList(7, 6)
 
 	for range 2 {
-		m.want(OK, &ReleaseErasure{ID: 8, Time: 5})
+		m.want(OK, &ReleaseErasure{ID: 8})
 		m.want(OK, deferred)
 	}
 	wantList(7, 6, 8)
 
 	released, _ := m.View().Order(8)
-	if left := slices.Collect(m.View().DeferredOrders()); len(left) > 0 || released.Erasure != 1 || released.Time != 5 {
+	if left := slices.Collect(m.View().DeferredOrders()); len(left) > 0 || released.Erasure != 1 || released.Time != deferred.Order.Time {
 		t.Errorf("the released order is %+v, and %d are deferred", released, len(left))
 	}
 }

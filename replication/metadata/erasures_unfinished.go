@@ -1,37 +1,15 @@
 package metadata
 
-import "iter"
-
-// UnfinishedErasure is one whose client may still have orders to give, or has stopped before it gave them.
-//
-//	u64 erasure | 16 request
-type UnfinishedErasure struct {
-	Erasure uint64
-	// Request is a hash of what the user has asked for. A later erasure with the same one does what this one has not.
-	Request [16]byte
-}
-
-const unfinishedErasureSize = 8 + 16
-
-func codeUnfinishedErasure(c *coder, u *UnfinishedErasure) {
-	code64(c, &u.Erasure)
-	c.fixed(u.Request[:])
-}
+// An erasure is unfinished while its client may still have orders to give, or has stopped before it gave them.
 
 // BeginErasure is OrderErasure for the first order of an erasure, which is then unfinished.
 //
-//	as OrderErasure | 16 request
-type BeginErasure struct {
-	Order   OrderErasure
-	Request [16]byte
-}
+//	as OrderErasure
+type BeginErasure struct{ Order OrderErasure }
 
 func (*BeginErasure) number() number { return numberBeginErasure }
 
-func (b *BeginErasure) fields(c *coder) {
-	b.Order.fields(c)
-	c.fixed(b.Request[:])
-}
+func (b *BeginErasure) fields(c *coder) { b.Order.fields(c) }
 
 func (b *BeginErasure) apply(d *draft) Result {
 	if d.erasures.knows(b.Order.ID) {
@@ -45,36 +23,34 @@ func (b *BeginErasure) apply(d *draft) Result {
 		return result
 	}
 
-	d.erasures.addUnfinished(UnfinishedErasure{Erasure: d.erasures.lastNumber, Request: b.Request})
+	d.erasures.addUnfinished(d.erasures.lastNumber)
 	return Result{}
 }
 
-// FinishErasures notes that some erasures lack no order.
+// FinishErasure notes that an erasure lacks no order.
 //
-//	erasures (u64 each)
-type FinishErasures struct{ Erasures []uint64 }
+//	u64 erasure
+type FinishErasure struct{ Erasure uint64 }
 
-func (*FinishErasures) number() number { return numberFinishErasures }
+func (*FinishErasure) number() number { return numberFinishErasure }
 
-func (f *FinishErasures) fields(c *coder) { list(c, &f.Erasures, 8, code64[uint64]) }
+func (f *FinishErasure) fields(c *coder) { code64(c, &f.Erasure) }
 
-func (f *FinishErasures) apply(d *draft) Result {
-	for _, erasure := range f.Erasures {
-		d.erasures.unfinished = tableRemove(d.erasures.unfinished, orderKey(erasure))
+func (f *FinishErasure) apply(d *draft) Result {
+	if f.Erasure > d.erasures.lastNumber {
+		return reject(Malformed, "there is no erasure %d", f.Erasure)
 	}
+
+	d.erasures.unfinished = tableRemove(d.erasures.unfinished, orderKey(f.Erasure))
 	return Result{}
 }
 
-func (e *erasures) addUnfinished(u UnfinishedErasure) {
-	e.unfinished = tablePut(e.unfinished, orderKey(u.Erasure), u)
+func (e *erasures) addUnfinished(number uint64) {
+	e.unfinished = tablePut(e.unfinished, orderKey(number), number)
 }
 
-// UnfinishedErasure returns the erasure with a number, if that is unfinished.
-func (v *View) UnfinishedErasure(number uint64) (UnfinishedErasure, bool) {
-	return tableGet(v.erasures.unfinished, orderKey(number))
-}
-
-// UnfinishedErasures yields all, oldest first.
-func (v *View) UnfinishedErasures() iter.Seq[UnfinishedErasure] {
-	return tableValues(v.erasures.unfinished)
+// IsErasureUnfinished reports whether the erasure with a number may lack orders.
+func (v *View) IsErasureUnfinished(number uint64) bool {
+	_, isUnfinished := tableGet(v.erasures.unfinished, orderKey(number))
+	return isUnfinished
 }

@@ -162,7 +162,7 @@ var levels = [NewestLevel + 1]levelSpec{
 		format:   segment.FormatLevel11,
 		snapshot: 22,
 		commands: map[number]uint8{numberCreateTopic: 3, numberAlterAssignment: 5, numberLogOut: 1, numberOrderErasure: 1,
-			numberDeferErasure: 1, numberReleaseErasure: 1, numberBeginErasure: 1, numberFinishErasures: 1},
+			numberDeferErasure: 1, numberReleaseErasure: 1, numberBeginErasure: 1, numberFinishErasure: 1},
 		frameKind: 6,
 		voidCode:  12,
 		methods:   []uint8{71},

@@ -32,7 +32,7 @@ import (
 //	| version 15: i32 first level, events as in codeEvent
 //	| version 16: members of groups as in codeMember, which version 17 extends
 //	| version 20: logouts as in LogOut, i64 time of the logout of all
-//	| version 22: orders as in OrderErasure, oldest first | deferred orders | as UnfinishedErasure
+//	| version 22: orders as in OrderErasure, oldest first | deferred orders | unfinished erasures (u64 each)
 const (
 	snapshotMagic   = "MRMETA\x00\x00"
 	snapshotVersion = 22 // the newest
@@ -143,7 +143,7 @@ type snapshotBody struct {
 	logoutOfAll    int64
 	orders         []OrderErasure
 	deferredOrders []OrderErasure
-	unfinished     []UnfinishedErasure
+	unfinished     []uint64
 }
 
 func (p *snapshotBody) code(c *coder) {
@@ -200,7 +200,7 @@ func (p *snapshotBody) code(c *coder) {
 	if c.version >= 22 {
 		list(c, &p.orders, orderErasureSize, func(c *coder, o *OrderErasure) { o.fields(c) })
 		list(c, &p.deferredOrders, orderErasureSize, func(c *coder, o *OrderErasure) { o.fields(c) })
-		list(c, &p.unfinished, unfinishedErasureSize, codeUnfinishedErasure)
+		list(c, &p.unfinished, 8, code64[uint64])
 	}
 }
 
@@ -216,7 +216,7 @@ func (v *View) snapshotBody() snapshotBody {
 	for order := range v.DeferredOrders() {
 		p.deferredOrders = append(p.deferredOrders, *order)
 	}
-	p.unfinished = slices.Collect(v.UnfinishedErasures())
+	p.unfinished = slices.Collect(tableValues(v.erasures.unfinished))
 	for b := range tableValues(v.brokers) {
 		p.brokers = append(p.brokers, *b)
 	}

@@ -246,6 +246,10 @@ func TestEraseRejectsBadInput(t *testing.T) {
 		e.want("a\nb \n", line, app.ExitUsage, text)
 	}
 
+	e.want("id\n\"a\"\n", "erase t --keys-from - -y", app.ExitUsage, "line 2 has quotes")
+	e.want("a,Ada\n", "erase t --keys-from - -y", app.ExitUsage, "line 1 has quotes, a comma")
+	e.want("", "erase t --filter value.usr.id==7 -y", app.ExitUnreachable, "matches none")
+	e.want("", "erase finish 1", app.ExitError, "there is no erasure 1")
 	e.want("", "erase u* --key a -y", app.ExitError, "no topic that you may describe matches")
 	e.want("", "erase --record t/0/1 -y", app.ExitError, "there is no record at t/0/1; nothing has begun")
 	e.want("", "erase t --text secret -y", app.ExitError, "add --whole-keys")

@@ -152,9 +152,7 @@ func (p *Plan) give(ctx context.Context, orders []*order) error {
 	for i, o := range orders {
 		o.Erasure = p.Done.Erasure
 		o.setTerms(terms)
-		if o.Erasure == 0 {
-			o.Request = p.request.identity()
-		}
+		o.Unfinished = o.Erasure == 0
 
 		answer, err := p.eraser.call(ctx, tags.ErasureRequest{Order: &o.ErasureOrder})
 		if err != nil && mayPass(err) {
@@ -203,7 +201,7 @@ func (p *Plan) FollowLetters(ctx context.Context, waiting func(reason string)) e
 
 		orders := offsetOrders(p.where(isTouched))
 		if len(orders) == 0 {
-			return p.finish(ctx)
+			return p.eraser.Finish(ctx, p.Done.Erasure)
 		}
 
 		p.noteUnordered(orders)

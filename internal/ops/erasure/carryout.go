@@ -2,9 +2,7 @@ package erasure
 
 import (
 	"context"
-	"crypto/sha256"
 	"fmt"
-	"slices"
 
 	"github.com/millrace/millrace/internal/protocol/tags"
 )
@@ -24,28 +22,12 @@ func (p *Plan) CarryOut(ctx context.Context, progress func(done Done, waitsFor s
 	return err
 }
 
-// finish tells the cluster that the erasure lacks no order.
-func (p *Plan) finish(ctx context.Context) error {
-	if len(p.request.Keys) == 0 {
-		return nil
-	}
-
-	if _, err := p.eraser.call(ctx, tags.ErasureRequest{Finish: p.Done.Erasure}); err != nil {
-		return fmt.Errorf("note that all orders are given: %w", err)
+// Finish tells the cluster that an erasure lacks no order. FollowLetters does so, and a user after it was stopped.
+func (e *Eraser) Finish(ctx context.Context, number uint64) error {
+	if _, err := e.call(ctx, tags.ErasureRequest{Finish: number}); err != nil {
+		return fmt.Errorf("note that erasure %d has all its orders: %w", number, err)
 	}
 	return nil
-}
-
-// identity returns tags.ErasureOrder.Request. It is zero unless the request has keys: any other would no longer find
-// the records that are erased, and so could not finish an erasure that was stopped.
-func (r Request) identity() (hash [16]byte) {
-	if len(r.Keys) == 0 {
-		return hash
-	}
-
-	sum := sha256.New()
-	fmt.Fprintf(sum, "%q %q", slices.Sorted(slices.Values(r.Globs)), slices.Sorted(slices.Values(r.Keys)))
-	return [16]byte(sum.Sum(nil))
 }
 
 // commandHolders returns the line for an erasure that may lack orders, or none.
@@ -54,6 +36,7 @@ func commandHolders(isUnfinished bool) []Holder {
 		return nil
 	}
 
-	const state = "has not finished, so some topics or late dead letters may lack an order; if it was stopped, run the same one again"
+	const state = "has not finished, so some topics or late dead letters may lack an order; " +
+		"if it was stopped, erase again, and then run millrace erase finish with this number"
 	return []Holder{{Name: "command", Progress: Pending, State: state}}
 }

@@ -2,11 +2,10 @@ package erasure_test
 
 import "testing"
 
-func TestAnErasureThatWasStoppedIsNotCleanUntilItIsRunAgain(t *testing.T) {
+func TestAnErasureThatWasStoppedIsNotCleanUntilItIsFinished(t *testing.T) {
 	f := start(t)
 	f.CreateTopic("t", 1)
 	f.put("t", "a", "secret")
-	f.put("t", "b", "other")
 
 	stopped := f.plan(f.byKeys("t", "a"))
 	f.check(stopped.Begin(f.ctx))
@@ -18,13 +17,16 @@ func TestAnErasureThatWasStoppedIsNotCleanUntilItIsRunAgain(t *testing.T) {
 	}
 
 	// The replicas carry out orders oldest first, so they are then done with the stopped one too.
-	f.erase(f.byKeys("t", "b"))
+	f.erase(f.byKeys("t", "a"))
 	if isClean() {
-		t.Error("an erasure of another key has finished it")
+		t.Error("it is clean although it may lack orders")
 	}
 
-	f.erase(f.byKeys("t", "a"))
+	f.check(f.eraser.Finish(f.ctx, stopped.Done.Erasure))
 	if !isClean() {
-		t.Error("the same erasure has not finished it")
+		t.Error("it is not clean once it is finished")
+	}
+	if f.eraser.Finish(f.ctx, 99) == nil {
+		t.Error("an unknown erasure can be finished")
 	}
 }

@@ -18,9 +18,10 @@ import (
 // alwaysUnreached are the places about which the cluster cannot tell.
 var alwaysUnreached = []string{
 	"backups, Iceberg tables without a line above, and projections' tables",
-	"an archive that has ended, a bucket's versions, and archived dead letters and scheduled records that no search found",
+	"in the archive: topics that were deleted before, and dead letters and scheduled records that no search found",
+	"an archive that has ended, and a bucket's versions",
 	"what consumers have stored, and dead letters in topics that you may not read",
-	"copies whose mirror has no group here, or one that you may not describe",
+	"copies that are promoted or whose topic is deleted here, and those whose mirror has no group here that you may describe",
 }
 
 // Unreached names the places that may still have the records of an erasure, and that it does not change. Those that
@@ -30,7 +31,7 @@ func (e *Eraser) Unreached(ctx context.Context, erasure Listed) []string {
 	slices.Sort(places)
 
 	if erasure.KeyForms == 0 {
-		places = append(places, "older copies of records that the search no longer found, and late dead letters if the command was stopped")
+		places = append(places, "older copies of records that the search no longer found")
 	}
 	return append(slices.Compact(places), alwaysUnreached...)
 }

@@ -20,7 +20,7 @@ type ErasureRequest struct {
 	Roll []ErasureRoll `json:"roll,omitempty"`
 	// Order goes to any broker. It is safe to repeat.
 	Order *ErasureOrder `json:"order,omitempty"`
-	// Finish tells any broker that the erasure of this number lacks no order. See [ErasureOrder.Request].
+	// Finish tells any broker that the erasure of this number lacks no order. See [ErasureOrder.Unfinished].
 	Finish uint64 `json:"finish,omitempty"`
 	// List asks any broker for the orders.
 	List bool `json:"list,omitempty"`
@@ -75,9 +75,8 @@ type ErasureOrder struct {
 	ID uint64 `json:"id"`
 	// Erasure is the number of the erasure that the order adds to, or 0 for a new one.
 	Erasure uint64 `json:"erasure,omitempty"`
-	// Request, on an erasure's first order, is a hash of what the user has asked for. The erasure is then unfinished
-	// until Finish is called for it, or for a later one with the same hash. No broker hands it out.
-	Request [16]byte `json:"request,omitzero"`
+	// Unfinished, on the first order of an erasure, says that others may follow until Finish is called.
+	Unfinished bool `json:"unfinished,omitempty"`
 	// Time is when the order was given. A request has it only with Repeats, and then it is that of the source's order.
 	Time time.Time `json:"time,omitzero"`
 	// Repeats is the id of the order in another cluster that a mirror gives anew for its copies, or 0.

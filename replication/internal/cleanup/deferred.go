@@ -74,11 +74,11 @@ func (r *Retention) dueDeferrals(ctx context.Context, now time.Time) []deferral 
 }
 
 // release makes a deferred order an ordinary one. After a failure, the next check tries again.
-func (r *Retention) release(ctx context.Context, d deferral, now time.Time) {
+func (r *Retention) release(ctx context.Context, d deferral) {
 	limited, cancel := context.WithTimeout(ctx, timing.MajorityCall)
 	defer cancel()
 
-	_, _, err := r.config.Policies.meta.Change(limited, &metadata.ReleaseErasure{ID: d.order.ID, Time: now.UnixMilli()})
+	_, _, err := r.config.Policies.meta.Change(limited, &metadata.ReleaseErasure{ID: d.order.ID})
 	if err != nil && ctx.Err() == nil {
 		r.config.Logger.Warn("could not order the removal of an erasure's tombstones", "erasure", d.order.Erasure, "err", err)
 	}

@@ -50,7 +50,7 @@ func (r *Retention) checkTombstones(ctx context.Context) {
 
 	for _, d := range due {
 		if !d.isNeeded(now, read) {
-			r.release(ctx, d, now)
+			r.release(ctx, d)
 		}
 	}
 }

@@ -257,8 +257,8 @@ func (h *erasureHandler) order(ctx context.Context, r *request, view *metadata.V
 	}
 
 	var command metadata.Command = order
-	if asked.Request != [16]byte{} {
-		command = &metadata.BeginErasure{Order: *order, Request: asked.Request}
+	if asked.Unfinished {
+		command = &metadata.BeginErasure{Order: *order}
 	}
 	if _, err := h.meta.changeEverywhere(ctx, command); err != nil {
 		return 0, apierror.FromChange(err)
@@ -436,7 +436,7 @@ func (h *erasureHandler) diskStatus(ctx context.Context, view *metadata.View, nu
 	}
 
 	h.archive.AddErasureStatus(ctx, view, number, &status)
-	_, status.Unfinished = view.UnfinishedErasure(number)
+	status.Unfinished = view.IsErasureUnfinished(number)
 
 	for broker := range view.Brokers() {
 		status.Brokers = append(status.Brokers, int32(broker.Node))

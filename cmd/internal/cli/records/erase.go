@@ -70,7 +70,7 @@ func NewEraseCmd(a *app.App) *cobra.Command {
 		ValidArgsFunction: a.CompleteTopics,
 	})
 	o.addFlags(c)
-	c.AddCommand(newEraseStatusCmd(a), newEraseListCmd(a), newEraseExportCmd(a))
+	c.AddCommand(newEraseStatusCmd(a), newEraseListCmd(a), newEraseFinishCmd(a), newEraseExportCmd(a))
 
 	c.RunE = func(cmd *cobra.Command, globs []string) error {
 		o.globs = globs
@@ -188,6 +188,10 @@ func (o *eraseOptions) allKeys() ([]string, error) {
 			return nil, app.Usagef("--keys-from %s: line %d has a tab, or a space at its start or end", o.keysFrom, i+1).
 				WithHint("write only the key on each line; give a key that does have such spaces with --key")
 		}
+		if looksLikeCSV(line) {
+			return nil, app.Usagef("--keys-from %s: line %d has quotes, a comma or a semicolon, as in CSV", o.keysFrom, i+1).
+				WithHint("write only the key on each line, without a header; give a key that does have such characters with --key")
+		}
 
 		keys = append(keys, line)
 		o.keyNames = append(o.keyNames, fmt.Sprintf("line %d", i+1))
@@ -197,6 +201,12 @@ func (o *eraseOptions) allKeys() ([]string, error) {
 		return nil, app.Usagef("%d keys are given, and an erasure takes %d", len(keys), erasure.MaxKeys).WithHint("split the file")
 	}
 	return keys, nil
+}
+
+// looksLikeCSV reports whether a line that is not empty has a quoted field, or several. A key in JSON has both.
+func looksLikeCSV(line string) bool {
+	isJSON := line[0] == '{' || line[0] == '['
+	return !isJSON && (line[0] == '"' || strings.ContainsAny(line, ",;"))
 }
 
 func (o *eraseOptions) readKeysFile() (string, error) {
@@ -250,6 +260,13 @@ func (o *eraseOptions) run(ctx context.Context, request erasure.Request, query *
 
 	for _, note := range searching.Notes() {
 		o.app.Notef("%s", note)
+	}
+
+	// A mistyped field must not pass for a person who has no records.
+	if plan.IsEmpty() && searching.HasFilterFailed() {
+		o.app.PrintError(codeIncomplete, "the filter has failed on some records, and matches none; nothing has begun",
+			"check the names of its fields, and write ?. after one that may be missing")
+		return &app.Silent{Code: app.ExitUnreachable}
 	}
 
 	out := o.newOutput(plan)

@@ -40,13 +40,21 @@ millrace.archive.keep.ms, which also shortens how far back any restore reaches.`
 	c.Flags().BoolVar(&wait, "wait", false, "wait until only what expires by itself is left")
 
 	c.RunE = func(cmd *cobra.Command, args []string) error {
-		number, err := strconv.ParseUint(args[0], 10, 64)
-		if err != nil || number == 0 {
-			return app.Usagef("the argument is not the number of an erasure").WithHint(seeErasures)
+		number, err := parseErasureNumber(args[0])
+		if err != nil {
+			return err
 		}
 		return showEraseStatus(cmd.Context(), a, number, wait)
 	}
 	return c
+}
+
+func parseErasureNumber(text string) (uint64, error) {
+	number, err := strconv.ParseUint(text, 10, 64)
+	if err != nil || number == 0 {
+		return 0, app.Usagef("the argument is not the number of an erasure").WithHint(seeErasures)
+	}
+	return number, nil
 }
 
 func showEraseStatus(ctx context.Context, a *app.App, number uint64, wait bool) error {

@@ -25,6 +25,7 @@ var exempt = map[string]string{
 	"cmd/internal/doctor":              "measures the disk with a scratch file",
 	"internal/testing/peerbench":       "syncs only to empty the page cache",
 	"cmd/internal/profile":             "writes the CLI's settings, not a broker's data",
+	"cmd/internal/cli/app/erasurefile": "writes a list for its user, not a broker's data",
 	"server":                           "writes an empty mark of its settings, which each start writes again",
 	"server/security":                  "writes certificates and settings, not a broker's data",
 	"internal/archive/store":           "writes backups, not a broker's data",
