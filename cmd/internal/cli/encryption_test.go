@@ -64,6 +64,8 @@ func TestAnEncryptedArchiveAndBackup(t *testing.T) {
 	wantItem(t, run(t, "", "doctor", "--production", "--format=json", "-b", broker.KafkaAddr(), "--timeout=4m"), "encryption", doctor.OK, encrypted)
 
 	b.want("", "backup "+backup+" --key-file=", app.ExitUsage, "--key-file is empty")
+	b.want("", "backup "+backup, app.ExitUsage, "would not be encrypted", "--no-key")
+	b.want("", "backup "+backup+"-clear --no-key", app.ExitOK)
 	b.want("", "backup "+backup+" --key-file "+key, app.ExitOK, encrypted)
 	b.want("", "archive list "+backup, app.ExitError, encrypted, "no key file", "--key-file")
 	b.want("", "archive verify "+backup+" --key-file "+wrong, app.ExitError, encrypted, "has only "+wrongID)

@@ -8,12 +8,14 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/cli/app"
+	"github.com/millrace/millrace/internal/ops"
 	"github.com/millrace/millrace/internal/tools/backup"
 	"github.com/millrace/millrace/internal/tools/transfer"
 )
 
 // NewBackupCmd returns millrace backup.
 func NewBackupCmd(a *app.App) *cobra.Command {
+	var noKey bool
 	l := &location{sides: sides{app: a}}
 	c := l.withURL(&cobra.Command{
 		Use:   "backup URL [--topics PATTERN,...]",
@@ -28,8 +30,16 @@ backup has only those topics and their groups' offsets, and needs no superuser.`
 		if len(l.config.Groups) > 0 && len(l.config.Topics) == 0 {
 			return app.Usagef("--groups needs --topics").WithHint("a backup of the whole cluster has all groups")
 		}
+		if noKey && l.keys.Given() {
+			return app.Usagef("--no-key cannot be combined with --key-file")
+		}
 
 		return l.connectOne(cmd, func(ctx context.Context, options backup.Options) error {
+			if !noKey && !l.keys.Given() && hasEncryptedArchive(ctx, a, options.Cluster) {
+				return app.Usagef("the cluster encrypts its archive, and this backup would not be encrypted").
+					WithHint("add --key-file FILE, or --no-key")
+			}
+
 			options.Groups = l.config.Groups
 			options.Keys = l.keys
 
@@ -50,8 +60,18 @@ backup has only those topics and their groups' offsets, and needs no superuser.`
 	})
 	l.addTopicFlags(c)
 	c.Flags().StringSliceVar(&l.config.Groups, "groups", nil, "with --topics: only these groups; * and ? are wildcards (default: all)")
-	app.CommandLineOnly(c, "groups")
+	c.Flags().BoolVar(&noKey, "no-key", false, "do not encrypt the backup, although the cluster's archive is encrypted")
+	app.CommandLineOnly(c, "groups", "no-key")
 	return a.Declare(app.Traits{Heading: app.OperateCluster, UsesStore: true}, c)
+}
+
+// hasEncryptedArchive is false for a cluster that does not tell, such as Kafka, or one that the user may not describe.
+func hasEncryptedArchive(ctx context.Context, a *app.App, cluster *client.Client) bool {
+	limited, done := a.Limit(ops.Optional(ctx))
+	defer done()
+
+	status, _, _ := ops.Status(limited, cluster.Kgo())
+	return status != nil && status.Archive != nil && status.Archive.Encryption.Key != ""
 }
 
 // connectOne calls f with the options for a backup of the cluster of -b or -P, or a restore into it.
