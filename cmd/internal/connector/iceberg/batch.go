@@ -103,7 +103,7 @@ func (b *batch) add(ctx context.Context, page source.Page) (rest source.Page, er
 
 // orderFor returns the term of an order that chooses a record, if there is one.
 func (b *batch) orderFor(record *kgo.Record) (term int32, isErased bool) {
-	order, isErased := b.erased.Find(record.Partition, record.LeaderEpoch, record.Offset, record.Key)
+	order, isErased := b.erased.Find(record.Partition, record.LeaderEpoch, record.Offset, record.Timestamp.UnixMilli(), record.Key)
 	return int32(order.Term), isErased
 }
 

@@ -40,13 +40,19 @@ func (r *rig) eraseSecret() {
 // orderWithoutRoll gives an order for the secret that no replica can carry out yet.
 func (r *rig) orderWithoutRoll(id uint64, end int64, term int32) {
 	r.t.Helper()
-	described, err := ops.MetadataQuery{Topics: []string{topic}}.Ask(r.t.Context(), r.client.Kgo())
-	must(r.t, err)
-
 	order := &tags.ErasureOrder{ID: id}
 	hash := tags.ErasureKeyHash(order.Salt, []byte(secret))
 	order.Keys = hash[:]
-	order.Topics = []tags.ErasureTopic{{ID: described.Topics[0].TopicID, Partitions: []tags.ErasurePartition{{End: end, Term: term}}}}
+
+	r.give(order, tags.ErasurePartition{End: end, Term: term})
+}
+
+// give gives an order for the first partition, without a roll.
+func (r *rig) give(order *tags.ErasureOrder, part tags.ErasurePartition) {
+	r.t.Helper()
+	described, err := ops.MetadataQuery{Topics: []string{topic}}.Ask(r.t.Context(), r.client.Kgo())
+	must(r.t, err)
+	order.Topics = []tags.ErasureTopic{{ID: described.Topics[0].TopicID, Partitions: []tags.ErasurePartition{part}}}
 
 	answer, err := ops.CallErasure(r.t.Context(), ops.KgoTransport(r.client.Kgo()), described.Brokers[0].NodeID, tags.ErasureRequest{Order: order})
 	must(r.t, err)
@@ -205,6 +211,24 @@ func TestAnOrderSparesTheRecordsOfLaterTerms(t *testing.T) {
 	r.start()
 	r.await("the erasure", func() bool { return r.erased().Done == 1 })
 	r.expect(2, 3)
+}
+
+func TestAnOrderByOffsetsSparesARowOfAnotherTime(t *testing.T) {
+	r := withSecretInTable(t)
+
+	read, err := r.client.Subscribe(t.Context(), client.Topics(topic), client.Until(client.End()))
+	must(t, err)
+	var stamps []uint16
+	for record, err := range read.Records(t.Context()) {
+		must(t, err)
+		stamps = append(stamps, tags.ErasureStamp(record.Timestamp.UnixMilli()))
+	}
+
+	// The order means another record at offset 0.
+	part := tags.ErasurePartition{End: 4, Term: r.presentTerm(), Offsets: []int64{0, 1, 3}, Stamps: []uint16{stamps[0] + 1, stamps[1], stamps[3]}}
+	r.give(&tags.ErasureOrder{ID: 1}, part)
+	r.awaitClean()
+	r.awaitRowCount(2)
 }
 
 func TestATableLosesTheRowsOfItsDeletedTopic(t *testing.T) {

@@ -12,9 +12,9 @@ import (
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/columns"
 )
 
-// Chooser reports whether the row of a record is to be removed. key is nil for a record without one, and is valid only
-// during the call.
-type Chooser func(partition int32, offset int64, key []byte) bool
+// Chooser reports whether the row of a record is to be removed. timestamp is in Unix milliseconds. key is nil for a
+// record without one, and is valid only during the call.
+type Chooser func(partition int32, offset, timestamp int64, key []byte) bool
 
 // Without returns a Writer that has a file's other rows than the chosen ones, under the file's own schema. It returns
 // nil if no row is chosen.
@@ -50,7 +50,7 @@ func Without(ctx context.Context, data []byte, chooses Chooser) (rest *Writer, e
 
 // choose returns for each row of a row group whether it is chosen.
 func (s *sourceFile) choose(ctx context.Context, group *format.RowGroup, chooses Chooser) (chosen []bool, _ error) {
-	var partitions, offsets []int64
+	var partitions, offsets, micros []int64
 
 	err := s.eachValue(ctx, group, columns.PartitionName, func(value []byte) { partitions = append(partitions, plainInt(value)) })
 	if err != nil {
@@ -62,9 +62,14 @@ func (s *sourceFile) choose(ctx context.Context, group *format.RowGroup, chooses
 		return nil, err
 	}
 
+	err = s.eachValue(ctx, group, columns.TimestampName, func(value []byte) { micros = append(micros, plainInt(value)) })
+	if err != nil {
+		return nil, err
+	}
+
 	err = s.eachValue(ctx, group, columns.RecordKeyName, func(key []byte) {
 		row := len(chosen)
-		chosen = append(chosen, chooses(int32(partitions[row]), offsets[row], key))
+		chosen = append(chosen, chooses(int32(partitions[row]), offsets[row], micros[row]/1000, key))
 	})
 	return chosen, err
 }

@@ -14,13 +14,15 @@ func randomRecords(t *testing.T, g *generator) file {
 	partition := g.field(columns.PartitionName, columns.Type{Kind: columns.Int})
 	offset := g.field(columns.OffsetName, columns.Type{Kind: columns.Long})
 	key := g.field(columns.RecordKeyName, columns.Type{Kind: columns.Binary})
-	schema := &columns.Schema{Fields: append(g.members(4), partition, offset, key)}
+	timestamp := g.field(columns.TimestampName, columns.Type{Kind: columns.Long})
+	schema := &columns.Schema{Fields: append(g.members(4), partition, offset, key, timestamp)}
 
 	rows := make([]object, pick(g, 1, 5, 60))
 	for i := range rows {
 		rows[i] = g.object(schema.Fields)
 		rows[i][partition.ID] = int64(7)
 		rows[i][offset.ID] = int64(i)
+		rows[i][timestamp.ID] = int64(0)
 	}
 
 	w := datafile.NewWriter(schema)
@@ -35,7 +37,7 @@ func TestAFileWithoutSomeRowsHasJustTheOthers(t *testing.T) {
 			whole := randomRecords(t, g)
 			want := file{schema: whole.schema}
 
-			rest, err := datafile.Without(t.Context(), whole.data, func(partition int32, offset int64, _ []byte) bool {
+			rest, err := datafile.Without(t.Context(), whole.data, func(partition int32, offset, _ int64, _ []byte) bool {
 				isChosen := partition == 7 && g.IntN(3) == 0
 				if !isChosen {
 					want.rows = append(want.rows, whole.rows[offset])
@@ -66,17 +68,18 @@ func TestAnEmptyKeyIsNotAMissingOne(t *testing.T) {
 		{ID: 1, Name: columns.PartitionName, Type: columns.Type{Kind: columns.Int}, Required: true},
 		{ID: 2, Name: columns.OffsetName, Type: columns.Type{Kind: columns.Long}, Required: true},
 		{ID: 3, Name: columns.RecordKeyName, Type: columns.Type{Kind: columns.Binary}},
+		{ID: 4, Name: columns.TimestampName, Type: columns.Type{Kind: columns.Long}, Required: true},
 	}})
 
 	keys := []datafile.Cell{datafile.NullValue().At(0, 0, 2), datafile.ByteArrayValue(nil).At(0, 1, 2), datafile.ByteArrayValue([]byte("k")).At(0, 1, 2)}
 	for _, key := range keys {
-		must(t, w.Write(datafile.Row{datafile.Int32Value(0).At(0, 0, 0), datafile.Int64Value(0).At(0, 0, 1), key}))
+		must(t, w.Write(datafile.Row{datafile.Int32Value(0).At(0, 0, 0), datafile.Int64Value(0).At(0, 0, 1), key, datafile.Int64Value(0).At(0, 0, 3)}))
 	}
 	data, _, err := w.Finish()
 	must(t, err)
 
 	var got []string
-	_, err = datafile.Without(t.Context(), data, func(_ int32, _ int64, key []byte) bool {
+	_, err = datafile.Without(t.Context(), data, func(_ int32, _, _ int64, key []byte) bool {
 		got = append(got, fmt.Sprintf("%#v", key))
 		return false
 	})

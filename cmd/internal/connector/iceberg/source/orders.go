@@ -93,6 +93,7 @@ func newOrder(whole tags.ErasureOrder) Order {
 
 	for _, p := range whole.Topics[0].Partitions {
 		part := log.Erasure{ID: whole.ID, End: segment.Offset(p.End), Term: segment.Term(p.Term), HasKey: hasKey}
+		part.HasTime = tags.ErasureStampMatcher(p.Stamps)
 		for _, offset := range p.Offsets {
 			part.Offsets = append(part.Offsets, segment.Offset(offset))
 		}

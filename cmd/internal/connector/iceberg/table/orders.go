@@ -17,9 +17,9 @@ import (
 type Orders map[int32][]log.Erasure
 
 // Find returns an order that chooses a record, if there is one.
-func (o Orders) Find(partition, term int32, offset int64, key []byte) (log.Erasure, bool) {
+func (o Orders) Find(partition, term int32, offset, timestamp int64, key []byte) (log.Erasure, bool) {
 	for _, order := range o[partition] {
-		if order.ChoosesRow(segment.Term(term), segment.Offset(offset), key) {
+		if order.ChoosesRow(segment.Term(term), segment.Offset(offset), timestamp, key) {
 			return order, true
 		}
 	}
@@ -31,8 +31,8 @@ func (o Orders) Find(partition, term int32, offset int64, key []byte) (log.Erasu
 func (o Orders) chooser(position Position) datafile.Chooser {
 	const anyTerm = 0
 
-	return func(partition int32, offset int64, key []byte) bool {
-		order, isChosen := o.Find(partition, anyTerm, offset, key)
+	return func(partition int32, offset, timestamp int64, key []byte) bool {
+		order, isChosen := o.Find(partition, anyTerm, offset, timestamp, key)
 		if isChosen {
 			position.NoteErased(partition, offset, int32(order.Term))
 		}
