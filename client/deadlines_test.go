@@ -130,6 +130,7 @@ func ignoreRecord(context.Context, *client.Record) error { return nil }
 var (
 	wholePlain = client.TopicPartitions{Topic: "plain"}
 	retention  = client.SetConfig("retention.ms", "7d")
+	noLetters  = client.ErasureSpec{Topics: []string{"letters"}, Keys: []string{"nobody"}}
 	anySchema  = schema.Schema{Type: "JSON", Text: `{"type":"string"}`}
 )
 
@@ -197,6 +198,11 @@ var timedCalls = []timedCall{
 	{"Client.RunQueue", 7, func(ctx context.Context, s subject) {
 		s.c.RunQueue(ctx, ignoreRecord, client.Topics("plain"), client.Group(s.name))
 	}},
+	{"Admin.PlanErasure", 3, func(ctx context.Context, s subject) { s.admin.PlanErasure(ctx, noLetters) }},
+	{"Admin.Erase", 1, func(ctx context.Context, s subject) { s.admin.Erase(ctx, noLetters) }},
+	{"Admin.Erasures", 2, func(ctx context.Context, s subject) { s.admin.Erasures(ctx) }},
+	{"Admin.ErasureStatus", 2, func(ctx context.Context, s subject) { s.admin.ErasureStatus(ctx, 1) }},
+	{"Admin.AwaitErasure", 1, func(ctx context.Context, s subject) { s.admin.AwaitErasure(ctx, 1) }},
 	{"Client.Transactor", 3, func(ctx context.Context, s subject) { s.c.Transactor(ctx, s.name) }},
 
 	{"Subscription.Commit", 1, func(ctx context.Context, s subject) { s.member.Commit(ctx, s.record) }},

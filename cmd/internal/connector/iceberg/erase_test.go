@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/millracetest"
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/datafile/datafiletest"
 	"github.com/millrace/millrace/cmd/internal/connector/iceberg/source"
