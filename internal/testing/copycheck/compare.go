@@ -176,7 +176,7 @@ func (m *model) comparePartition(name string, partition int32, copied []readReco
 		if present[r.content] || !belongs(original.records[r.content], partition, r.offset, want.period) {
 			offsets[foreignRecord] = append(offsets[foreignRecord], r.offset)
 		}
-		if m.mustLack(r.content, original, want) {
+		if m.mustLack(r.content, name, original, want) {
 			offsets[erasedRecord] = append(offsets[erasedRecord], r.offset)
 		}
 		present[r.content] = true
@@ -184,7 +184,7 @@ func (m *model) comparePartition(name string, partition int32, copied []readReco
 
 	start := original.start(partition, want.period.to)
 	for content, r := range original.records {
-		if r.outcome != acknowledged || r.partition != partition || present[content] || m.mayLack(content, original, want) {
+		if r.outcome != acknowledged || r.partition != partition || present[content] || m.mayLack(content, name, original, want) {
 			continue
 		}
 

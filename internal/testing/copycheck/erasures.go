@@ -31,16 +31,23 @@ func (m *model) erase(t *topic, records []place) {
 	}
 }
 
-// mayLack reports whether an erasure excuses a copy for lacking a record. The caller holds mu.
-func (m *model) mayLack(content string, original *topic, want expectation) bool {
-	return slices.ContainsFunc(m.erasures[content], func(e erasure) bool { return e.from == original || want.isRestore })
+// isInPlaceOf reports whether the erasure was in a topic with the name of an original, or of its restored copy.
+func (e erasure) isInPlaceOf(original *topic, copyName string) bool {
+	return e.from.name == original.name || e.from.name == copyName
 }
 
-// mustLack reports whether a record was erased from the original, or for a restore from any copy after the
-// snapshot. The caller holds mu.
-func (m *model) mustLack(content string, original *topic, want expectation) bool {
+// mayLack reports whether an erasure excuses a copy for lacking a record. The caller holds mu.
+func (m *model) mayLack(content, copyName string, original *topic, want expectation) bool {
 	return slices.ContainsFunc(m.erasures[content], func(e erasure) bool {
-		return e.from == original || want.isRestore && e.sent > want.period.to
+		return e.from == original || want.isRestore && e.isInPlaceOf(original, copyName)
+	})
+}
+
+// mustLack reports whether a record was erased from the original, or for a restore from a copy in its place after
+// the snapshot. The caller holds mu.
+func (m *model) mustLack(content, copyName string, original *topic, want expectation) bool {
+	return slices.ContainsFunc(m.erasures[content], func(e erasure) bool {
+		return e.from == original || want.isRestore && e.isInPlaceOf(original, copyName) && e.sent > want.period.to
 	})
 }
 
@@ -50,7 +57,7 @@ func (m *model) acknowledged(t *topic) (all []place) {
 	defer m.mu.Unlock()
 
 	for content, r := range t.records {
-		if r.outcome == acknowledged && !m.mayLack(content, t, expectation{}) {
+		if r.outcome == acknowledged && !m.mayLack(content, t.name, t, expectation{}) {
 			all = append(all, place{content, r.partition, r.offset})
 		}
 	}
