@@ -32,7 +32,7 @@ func TestErasingACustomer(t *testing.T) {
 	b.check("erase-preview", "Erase 3 records from 2 topics? This cannot be undone.", "gets 1 tombstone", "class=injected")
 
 	b.follow("Erase records", "confirm", "erase")
-	b.check("erase-status", "Erasure 1 is finished", "2 of 2 are clean", "Not reached")
+	b.check("erase-status", "Erasure 1 waits for older copies to expire", "2 of 2 are clean", "Not reached")
 	b.follow("Erasures")
 	b.check("erase-list", "Erasure 1", "shop.customers, shop.orders")
 
